@@ -131,7 +131,8 @@ fn compile(root: &Path, build_dir: &Path, plugins: &[PluginCrate]) -> Result<(),
     for name in CLEARED_ENV_VARS {
         cargo.env_remove(name);
     }
-    // Keeps the builder's home directory out of panic messages. Paths inside the workspace are relative already.
+    // Keeps the builder's home directory out of panic messages.
+    // Paths inside the workspace are relative already.
     let home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(env::home_dir()?.join(".cargo"))).unwrap_or_default();
     cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("--remap-path-prefix={}=cargo", home.display()));
@@ -153,7 +154,8 @@ fn bundle(plugin: &PluginCrate, build_dir: &Path, out: &Path) -> Result<String, 
     let mut line = String::new();
     writeln!(
         line,
-        "    BundledPlugin {{ name: {:?}, kind: {:?}, wasm: include_bytes!({:?}), manifest: include_str!({:?}) }},",
+        "    BundledPlugin {{ name: {:?}, kind: {:?}, wasm: include_bytes!({:?}), manifest: \
+         include_str!({:?}) }},",
         plugin.name,
         plugin.kind,
         component,

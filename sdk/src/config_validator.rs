@@ -1,6 +1,7 @@
 //! API for validator plugins, which check a configuration before it is stored.
 //!
-//! Implement [`ConfigValidator`] and export it with [`export_config_validator!`](crate::export_config_validator).
+//! Implement [`ConfigValidator`] and export it with
+//! [`export_config_validator!`](crate::export_config_validator).
 
 use crate::bindings::{about, validator};
 use std::marker::PhantomData;
@@ -25,14 +26,14 @@ pub trait ConfigValidator {
     /// Returns the problems in the new content. The content is empty only if the host is testing new rules.
     ///
     /// # Errors
-    /// Returns a [`Fault`] if the validator could not decide, for example because its rules are invalid. Report
-    /// content that cannot be parsed as a [`Finding`] instead.
+    /// Returns a [`Fault`] if the validator could not decide, for example because its rules are invalid.
+    /// Report content that cannot be parsed as a [`Finding`] instead.
     fn inspect(change: &Change, settings: &Settings) -> Result<Vec<Finding>, Fault>;
 }
 
 impl Change {
-    /// Creates a new configuration in the default namespace and group, for tests. The extension of `data_id` is
-    /// its format.
+    /// Creates a new configuration in the default namespace and group, for tests.
+    /// The extension of `data_id` is its format.
     pub fn new(data_id: &str, content: impl Into<String>) -> Self {
         Self {
             namespace: "public".to_owned(),

@@ -120,8 +120,8 @@ impl Delivery {
 
     /// Classifies the result of an HTTP request.
     ///
-    /// A 2xx status is a delivery. Network errors, 408, 429 and 5xx are retried, after the number of seconds in
-    /// `Retry-After` if there is one. Any other status, and a request that the node denied, is rejected.
+    /// A 2xx status is a delivery. Network errors, 408, 429 and 5xx are retried, after the number of seconds
+    /// in `Retry-After` if there is one. Any other status, and a request that the node denied, is rejected.
     pub fn of(result: &Result<Response, FetchError>) -> Self {
         let response = match result {
             Ok(response) => response,

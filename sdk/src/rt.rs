@@ -6,7 +6,8 @@
 use std::alloc::{self, Layout};
 use std::ptr::{self, NonNull};
 
-/// Called from generated code, to keep a reference to `cabi_realloc`. On wasm32-wasip2 the C library exports it.
+/// Called from generated code, to keep a reference to `cabi_realloc`.
+/// On wasm32-wasip2 the C library exports it.
 pub fn maybe_link_cabi_realloc() {}
 
 /// Runs the static constructors once, before the first export.

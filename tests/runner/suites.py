@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from . import checks, console, manual, platforms, programs, scenarios
+from . import checks, console, layout, manual, platforms, programs, scenarios
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
@@ -102,7 +102,14 @@ DEFAULT = [
         "lint",
         "rustfmt, frozen interfaces, module cycles, coverage of Nacos's behaviour",
         Lane.BACKGROUND,
-        steps=(checks.rustfmt, checks.frozen_interfaces, checks.unified_features, checks.module_cycles, checks.statements),
+        steps=(
+            checks.rustfmt,
+            layout.rust_layout,
+            checks.frozen_interfaces,
+            checks.unified_features,
+            checks.module_cycles,
+            checks.statements,
+        ),
     ),
     Suite(
         "unit",

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use tokio::sync::Notify;
 
-/// Returns the name of the revocation that ends the logins of a provider's `account` up to `date`. It has a colon where
-/// that of a session has a user.
+/// Returns the name of the revocation that ends the logins of a provider's `account` up to `date`.
+/// It has a colon where that of a session has a user.
 pub(crate) fn logout_name(account: &str, date: Millis) -> String {
     format!("{REVOCATION_PREFIX}:{}:{}", account.to_lowercase(), date.0)
 }
@@ -211,7 +211,8 @@ impl AccountIndex {
         self.revocations.contains_key(name)
     }
 
-    /// Returns whether the logins of this account or identifier were ended since the provider vouched for them.
+    /// Returns whether the logins of this account or identifier were ended since the provider
+    /// vouched for them.
     pub(crate) fn is_logged_out(&self, account: &str, id: Option<&str>, verified: Millis) -> bool {
         let by_id = id.and_then(|id| account_by_id(account, id));
         by_id.as_deref().into_iter().chain([account]).map(str::to_lowercase).any(|name| {

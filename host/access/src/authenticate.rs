@@ -65,7 +65,8 @@ impl AccessControl {
     /// Returns the local user, or else the person in the LDAP directory, with this name and password.
     ///
     /// # Errors
-    /// [`AccessDenied::Unauthenticated`] if either is wrong, and [`AccessDenied::LoginThrottled`] after too many wrong ones.
+    /// [`AccessDenied::Unauthenticated`] if either is wrong, and [`AccessDenied::LoginThrottled`] after too
+    /// many wrong ones.
     pub(crate) async fn authenticate_password(
         &self,
         name: &str,

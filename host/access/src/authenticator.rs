@@ -27,8 +27,8 @@ impl AccessControl {
     /// Returns whether anonymous remote callers may administer the cluster.
     pub fn is_admin_open(&self) -> bool {
         let inner = &*self.0;
-        // Without a policy, only the complete data of an earlier release leaves administration open. Any other
-        // member has yet to learn the policy, and whether there are administrators.
+        // Without a policy, only the complete data of an earlier release leaves administration open.
+        // Any other member has yet to learn the policy, and whether there are administrators.
         let default_policy = || {
             !inner.started_with_data.load(Ordering::Acquire)
                 || inner.store.bootstrapped_group()
@@ -112,7 +112,8 @@ impl AccessControl {
 
     /// Returns the principal of a request that carries the user's password.
     fn password_principal(&self, subject: &Subject) -> Principal {
-        // Muster does not learn of changes at a provider, so these subscriptions last only as long as a token.
+        // Muster does not learn of changes at a provider, so these subscriptions last only as long
+        // as a token.
         let expires = match subject {
             Subject::Local(_) => None,
             Subject::External(..) => {

@@ -1,6 +1,7 @@
 //! Password logins at the LDAP directory, behind the login throttle and caches.
 //!
-//! Muster does not learn when a password changes in the directory. So these results expire, unlike those for local users.
+//! Muster does not learn when a password changes in the directory.
+//! So these results expire, unlike those for local users.
 
 use crate::AccessControl;
 use crate::authenticate::PendingCharge;
@@ -17,7 +18,8 @@ use std::sync::Arc;
 
 /// The time for which a correct password and its groups are used without asking the directory.
 const ACCEPTED_FOR: Millis = Millis::from_secs(300);
-/// The time for which a wrong password is refused without asking. It may become valid, or a locked account be unlocked.
+/// The time for which a wrong password is refused without asking.
+/// It may become valid, or a locked account be unlocked.
 const REJECTED_FOR: Millis = Millis::from_secs(30);
 const MAX_ACCEPTED: usize = 4_096;
 const MAX_REJECTED: usize = 65_536;
@@ -50,8 +52,8 @@ impl DirectoryLogins {
 }
 
 impl AccessControl {
-    /// Returns the name to look up in the directory, in lower case. Returns `None` if there is no directory, or if a local
-    /// user has the name and it is not written `ldap:NAME`.
+    /// Returns the name to look up in the directory, in lower case. Returns `None` if there is no directory,
+    /// or if a local user has the name and it is not written `ldap:NAME`.
     pub(crate) fn directory_name(&self, name: &str) -> Option<String> {
         let directory = self.0.options.providers.ldap.as_ref()?;
         let name = match Provider::of_account(name) {

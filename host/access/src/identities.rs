@@ -21,8 +21,8 @@ const NACOS_LDAP_PREFIX: &str = "LDAP_";
 const MAX_IDENTITY_BYTES: usize = 2_350;
 const MAX_CACHED_IDENTITIES: usize = 16_384;
 
-/// Accounts by identity, each with the number of changes to users and roles that preceded its lookup. Every push to
-/// a subscriber needs one.
+/// Accounts by identity, each with the number of changes to users and roles that preceded its lookup.
+/// Every push to a subscriber needs one.
 pub(crate) struct IdentityCache(Cache<Arc<Identity>, (u64, Option<Arc<Account>>)>);
 
 impl IdentityCache {
@@ -134,7 +134,8 @@ impl AccessControl {
         (!roles.is_empty()).then(|| Arc::new(self.0.accounts.account_with(&identity.account, roles)))
     }
 
-    /// Returns the roles of a group, or of an imported user. One that has a password is a local user, and lends none.
+    /// Returns the roles of a group, or of an imported user.
+    /// One that has a password is a local user, and lends none.
     fn lent_roles(&self, row: &str) -> BTreeSet<String> {
         let entry =
             self.0.accounts.user_or_group(row).filter(|entry| is_group(row) || is_locked(&entry.user));

@@ -1,7 +1,9 @@
-//! Encrypts the token signing key for a backup, so that a restored cluster can accept the tokens of running clients.
+//! Encrypts the token signing key for a backup, so that a restored cluster can accept the tokens
+//! of running clients.
 //!
-//! A backup must allow neither forging a token nor cheap guessing of `cluster.secret`. So the encryption key is
-//! derived from that secret with a salted, slow function. The file is the salt, followed by the cipher text.
+//! A backup must allow neither forging a token nor cheap guessing of `cluster.secret`. So the encryption key
+//! is derived from that secret with a salted, slow function. The file is the salt, followed by the cipher
+//! text.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -46,7 +48,8 @@ pub fn encrypt(row: &Row, secret: &Secret) -> Option<FileChunk> {
     })
 }
 
-/// Returns the row with the signing key, or `None` if `file` was encrypted with another secret or was altered.
+/// Returns the row with the signing key, or `None` if `file` was encrypted with another secret
+/// or was altered.
 pub fn decrypt(file: &FileChunk, secret: &Secret) -> Option<RowChange> {
     let mut bytes = STANDARD.decode(&file.base64).ok()?;
     let (salt, text) = bytes.split_at_mut_checked(SALT_BYTES)?;

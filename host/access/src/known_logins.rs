@@ -1,8 +1,8 @@
 //! Records who logs in at a provider, and ends a person's logins.
 //!
-//! Tokens are not stored. One record stands for all logins of a person within an hour, so a client that logs in
-//! constantly causes one write an hour. It is written in the background, because a login needs no quorum, and stored like
-//! a revocation (see `sessions`), so that members of release 0.4.0 replicate it.
+//! Tokens are not stored. One record stands for all logins of a person within an hour, so a client that logs
+//! in constantly causes one write an hour. It is written in the background, because a login needs no quorum,
+//! and stored like a revocation (see `sessions`), so that members of release 0.4.0 replicate it.
 
 use crate::accounts::{login_name, logout_name};
 use crate::providers::Person;
@@ -57,7 +57,8 @@ impl AccessControl {
         }
     }
 
-    /// Returns the person's other names: those in the directory, and those of the logins that a logout would end.
+    /// Returns the person's other names: those in the directory, and those of the logins that a
+    /// logout would end.
     pub(crate) fn aliases(&self, person: &Person) -> Vec<String> {
         let account = person.account.clone();
         let id = person.id.clone();
@@ -106,7 +107,8 @@ impl AccessControl {
         self.0.accounts.is_logged_out(&login.account, Some(&login.id), login.at)
     }
 
-    /// Returns whether the logins of `account` were ended after `since`, and none is known to have begun later.
+    /// Returns whether the logins of `account` were ended after `since`, and none is known to
+    /// have begun later.
     pub fn is_logged_out_since(&self, account: &str, since: Millis) -> bool {
         let first = KnownLogin { account: account.into(), ..KnownLogin::default() };
         let known = self.0.accounts.logins.read();
@@ -116,7 +118,8 @@ impl AccessControl {
         self.0.accounts.is_logged_out(account, None, last_seen)
     }
 
-    /// Returns the latest record of each account and identifier that has not expired: all, or those of the person `name`.
+    /// Returns the latest record of each account and identifier that has not expired: all, or those of the
+    /// person `name`.
     pub(crate) fn known_logins(&self, name: Option<&str>) -> Vec<KnownLogin> {
         let date = self.0.clock.date();
         let mut known: Vec<_> =
@@ -131,8 +134,8 @@ impl AccessControl {
         known
     }
 
-    /// Ends the sessions, tokens and subscriptions with the name or identifier `account`, and all known logins of the
-    /// same person. Returns those of the latter that had not ended before.
+    /// Ends the sessions, tokens and subscriptions with the name or identifier `account`, and all known
+    /// logins of the same person. Returns those of the latter that had not ended before.
     ///
     /// # Errors
     /// Fails unless `account` is a provider's, and like [`AccessControl::end_session`].
@@ -146,7 +149,8 @@ impl AccessControl {
         let known = self.known_logins(Some(account));
         let all = self.known_logins(None);
         let live: Vec<_> = known.iter().filter(|login| !self.has_ended(login)).cloned().collect();
-        // By name too, which is all that tokens and members of release 0.4.0 know, unless someone else has it now.
+        // By name too, which is all that tokens and members of release 0.4.0 know, unless someone else
+        // has it now.
         let is_reused =
             |name: &String| all.iter().any(|other| other.account == *name && !known.contains(other));
         let names = known.iter().flat_map(|login| {
@@ -171,7 +175,8 @@ impl AccessControl {
     }
 }
 
-/// Selects the records to remove when `added` is stored: those that it replaces, expired ones, and the excess.
+/// Selects the records to remove when `added` is stored: those that it replaces, expired ones,
+/// and the excess.
 fn obsolete(all: &BTreeSet<KnownLogin>, added: &KnownLogin, date: Millis) -> Vec<String> {
     let is_replaced = |old: &&KnownLogin| {
         let is_same_person = old.account == added.account && old.id == added.id;

@@ -2,7 +2,8 @@
 //!
 //! All durable state is replicated through Raft, so a login is valid on every member and is revoked on all of
 //! them at once. A password is verified once and then cached as a keyed digest for the lifetime of the
-//! process. People from an identity provider have no stored account: their tokens name their groups, which have roles.
+//! process.
+//! People from an identity provider have no stored account: their tokens name their groups, which have roles.
 
 mod accounts;
 mod audit_object;

@@ -17,7 +17,8 @@ const DEFAULT_PASSWORD: &str = "nacos";
 /// Anyone can make the node verify a hash, and each step doubles that work. Nacos uses 10.
 const BCRYPT_COSTS: RangeInclusive<u32> = 4..=12;
 
-/// Returns the epoch of an imported hash. Any other password change draws a random one, which tells them apart.
+/// Returns the epoch of an imported hash.
+/// Any other password change draws a random one, which tells them apart.
 fn imported_epoch(hash: &str) -> u64 {
     let digest = digest(&SHA256, hash.as_bytes());
     let epoch = digest.as_ref().iter().take(8).fold(0, |epoch, byte| epoch << 8 | u64::from(*byte));

@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 const MAX_NAME_CHARS: usize = 50;
 /// Maximum number of clients that the status of one node lists.
 const MAX_LISTED_CLIENTS: usize = 100;
-/// Maximum number of passwords waiting for verification in the background. Further ones are skipped; clients send them again.
+/// Maximum number of passwords waiting for verification in the background.
+/// Further ones are skipped; clients send them again.
 const MAX_UNVERIFIED: usize = 64;
 /// Number of slots in the filter that keeps repeated reports away from the table's lock.
 const RECENT_SLOTS: u64 = 4_096;
@@ -137,7 +138,8 @@ impl AccessControl {
         }
     }
 
-    /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins were required.
+    /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins
+    /// were required.
     pub fn status(&self) -> AccessStatus {
         let monitor = &self.0.monitor;
         let now = self.0.clock.now();

@@ -38,9 +38,9 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true)
         .with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
-/// Set in the epoch of a password that was changed here. Nacos's tokens carry neither an epoch nor an issue time,
-/// so this mark revokes them. It is part of the epoch because members of every release replicate that, and it is
-/// long enough not to occur in a random one.
+/// Set in the epoch of a password that was changed here. Nacos's tokens carry neither an epoch nor an issue
+/// time, so this mark revokes them. It is part of the epoch because members of every release replicate that,
+/// and it is long enough not to occur in a random one.
 pub(crate) const PASSWORD_CHANGED: u64 = 0xFFFF_FF00_0000_0000;
 
 /// Returns a random epoch for a changed password.
@@ -58,14 +58,14 @@ pub(crate) fn may_use_nacos_tokens(user: &User) -> bool {
 pub enum NacosTokenError {
     /// The secret is one of the published samples.
     #[error(
-        "this is a published sample, with which anyone can sign an administrator's token; remove it and restart the \
-         clients after the move, or first give Nacos a secret from `openssl rand -base64 32`"
+        "this is a published sample, with which anyone can sign an administrator's token; remove it and \
+         restart the clients after the move, or first give Nacos a secret from `openssl rand -base64 32`"
     )]
     Published,
     /// The secret is not Base64.
     #[error(
-        "must be Base64, exactly as in Nacos's nacos.core.auth.plugin.nacos.token.secret.key (NACOS_AUTH_TOKEN); \
-         encode it if your Nacos uses it as plain text"
+        "must be Base64, exactly as in Nacos's nacos.core.auth.plugin.nacos.token.secret.key \
+         (NACOS_AUTH_TOKEN); encode it if your Nacos uses it as plain text"
     )]
     NotBase64,
     /// The secret is too short.
@@ -184,8 +184,8 @@ impl NacosTokens {
         let time = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
         if self.is_in_future(date) {
             format!(
-                "Nacos's tokens are refused, because their window ends only at {time}; if the clock was wrong when it \
-                 began, delete {START_FILE} and restart"
+                "Nacos's tokens are refused, because their window ends only at {time}; if the clock was \
+                 wrong when it began, delete {START_FILE} and restart"
             )
         } else if date < until {
             format!("Nacos's tokens are accepted until {time}")

@@ -1,4 +1,5 @@
-//! Recent logins, which extend the subscriptions that the same user made from the same address with an older token.
+//! Recent logins, which extend the subscriptions that the same user made from the same address with
+//! an older token.
 
 use muster_core::Millis;
 use muster_core::access::Identity;
@@ -9,12 +10,14 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Maximum number of user and address pairs. A client whose renewal was evicted is asked to reconnect instead.
+/// Maximum number of user and address pairs.
+/// A client whose renewal was evicted is asked to reconnect instead.
 const MAX_RENEWALS: usize = 65_536;
 /// Maximum number of renewals waiting to be sent to the other members. Further ones are not sent.
 const MAX_UNSENT: usize = 4_096;
 
-/// Returns what takes the place of the password epoch for a provider's login. A login with other groups renews nothing.
+/// Returns what takes the place of the password epoch for a provider's login.
+/// A login with other groups renews nothing.
 pub(crate) fn identity_epoch(identity: &Identity) -> u64 {
     hash(identity.groups.join("\n").as_bytes())
 }

@@ -1,8 +1,9 @@
 //! Browser sessions. A session is a login token with an id, so that it can be revoked before it expires.
 //!
 //! Logging in works without a quorum. Logging out stores a revocation until the token expires.
-//! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
-//! replicate those. All logins of a provider's account are ended in the same way, because it has no password to change.
+//! Revocations are stored as API keys that have no permissions and no secret, because members of every
+//! release can replicate those. All logins of a provider's account are ended in the same way, because it has
+//! no password to change.
 
 use super::subject::Subject;
 use super::tokens::{self, Claims};
@@ -34,7 +35,8 @@ impl AccessControl {
     /// Revokes a session. Does nothing if the token is not that of a valid session.
     ///
     /// # Errors
-    /// Fails if the revocation cannot be replicated. This member then still refuses the token until it restarts.
+    /// Fails if the revocation cannot be replicated.
+    /// This member then still refuses the token until it restarts.
     pub(crate) async fn end_session(&self, token: &str) -> Result<(), AccessError> {
         let accounts = &self.0.accounts;
         let date = self.0.clock.date();

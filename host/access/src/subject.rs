@@ -40,8 +40,10 @@ pub(crate) enum LoginError {
     #[error(transparent)]
     Denied(#[from] AccessDenied),
     #[error(
-        "{account} has no role in Muster. An administrator can assign one with `muster access role assign ROLE {}-group:GROUP`. \
-         Groups received: {}{}", provider.as_str(), list_groups(groups),
+        "{account} has no role in Muster. An administrator can assign one with \
+         `muster access role assign ROLE {}-group:GROUP`. Groups received: {}{}",
+        provider.as_str(),
+        list_groups(groups),
         ambiguity.as_ref().map(|text| format!(". Note that {text}")).unwrap_or_default()
     )]
     NoRole { provider: Provider, account: String, groups: Vec<String>, ambiguity: Option<String> },

@@ -5,8 +5,9 @@
 //! that the address has used before is still accepted. The second rule would give other clients at that
 //! address unlimited guesses, so it has a larger budget of its own.
 //!
-//! So that a guesser cannot lock others out, each user and address has a second budget, the reserve. It admits only
-//! attempts whose user has hardly failed at their address, so hammering one name does not drain it.
+//! So that a guesser cannot lock others out, each user and address has a second budget, the reserve. It
+//! admits only attempts whose user has hardly failed at their address, so hammering one name does not drain
+//! it.
 
 use muster_core::Millis;
 use muster_protocols::rate_limit::address_key;
@@ -125,8 +126,8 @@ impl LoginThrottle {
         self.rejected.get(attempt).is_some()
     }
 
-    /// Returns whether the address has used this password before and may skip the throttle. For existing users only, so that
-    /// made-up names cannot evict the budgets.
+    /// Returns whether the address has used this password before and may skip the throttle.
+    /// For existing users only, so that made-up names cannot evict the budgets.
     pub(crate) fn is_trusted(&self, attempt: &LoginAttempt, now: Millis) -> bool {
         let source = (attempt.user, attempt.network);
         if self.users_at_addresses.wait_millis(&source, now) > 0 {

@@ -48,8 +48,8 @@ pub(crate) struct Issuance {
 }
 
 impl Issuance {
-    /// Returns whether the token comes from a date far ahead, which was corrected more than its lifetime ago. It is
-    /// not refused earlier, because most SDKs do not log in again before then.
+    /// Returns whether the token comes from a date far ahead, which was corrected more than its lifetime ago.
+    /// It is not refused earlier, because most SDKs do not log in again before then.
     pub(crate) fn is_outlived(self, date: Millis, steady_time: impl FnOnce() -> Millis) -> bool {
         self.at > date + self.lifetime && steady_time() >= self.lifetime
     }
@@ -105,7 +105,8 @@ const MAX_CACHED_TOKENS: usize = 16_384;
 
 /// Cache of verified tokens: clients send the same one with every request.
 ///
-/// Each entry records how many changes to users, roles and keys preceded its lookup. Any later change invalidates it.
+/// Each entry records how many changes to users, roles and keys preceded its lookup.
+/// Any later change invalidates it.
 pub(crate) struct TokenCache(Cache<Box<str>, (u64, TokenOwner)>);
 
 impl TokenCache {
@@ -113,8 +114,8 @@ impl TokenCache {
         Self(Cache::new(MAX_CACHED_TOKENS))
     }
 
-    /// Returns the owner of `token` at `date`, after the given number of `changes`. Calls `look_up_token` on a
-    /// cache miss.
+    /// Returns the owner of `token` at `date`, after the given number of `changes`.
+    /// Calls `look_up_token` on a cache miss.
     ///
     /// # Errors
     /// Returns the error of `look_up_token`, or [`AccessDenied::Expired`].

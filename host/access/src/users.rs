@@ -55,7 +55,8 @@ pub enum AccessError {
     InvalidName,
     /// The name of a provider's group is invalid.
     #[error(
-        "a group's name must have 1 to {MAX_GROUP_CHARS} characters, no control characters, and no spaces at its ends"
+        "a group's name must have 1 to {MAX_GROUP_CHARS} characters, no control characters, and no spaces at \
+         its ends"
     )]
     InvalidGroup,
     /// The password is invalid.
@@ -208,7 +209,11 @@ impl AccessControl {
             if let Err(error) = std::fs::remove_file(&path)
                 && error.kind() != io::ErrorKind::NotFound
             {
-                tracing::warn!(%error, path = %path.display(), "failed to remove the obsolete bootstrap token file");
+                tracing::warn!(
+                    %error,
+                    path = %path.display(),
+                    "failed to remove the obsolete bootstrap token file"
+                );
             }
             return;
         }
@@ -221,7 +226,8 @@ impl AccessControl {
                         "created the first administrator with the configured password"
                     )
                 }
-                // Every member tries, and all but one lose. The winner's write is applied before the refusal returns.
+                // Every member tries, and all but one lose.
+                // The winner's write is applied before the refusal returns.
                 Err(_) if inner.accounts.has_administrator() => {}
                 Err(error) => tracing::warn!(%error, "failed to create the first administrator"),
             }
@@ -262,8 +268,9 @@ impl AccessControl {
         })
     }
 
-    /// Issues a token for an authenticated user, and returns it with the seconds after which to renew it. That is
-    /// slightly less than its lifetime, because the C++ SDK renews only once the reported time has passed.
+    /// Issues a token for an authenticated user, and returns it with the seconds after which to renew it.
+    /// That is slightly less than its lifetime, because the C++ SDK renews only once the reported time has
+    /// passed.
     ///
     /// # Errors
     /// Fails while the group cannot commit the token secret.
@@ -449,7 +456,8 @@ impl AccessControl {
             };
         }
         permission.check_grantable()?;
-        // An import can create administrators. Only those create keys, while `users/*` suffices to get any role.
+        // An import can create administrators.
+        // Only those create keys, while `users/*` suffices to get any role.
         if permission.global_kind() == Some(muster_core::access::ResourceKind::Migration) {
             return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
         }

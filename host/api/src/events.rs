@@ -25,8 +25,8 @@ types! {
     /// At most 100 events are sent every 250 ms. A larger burst is merged: `count` is then above 1, and the
     /// fields in which the events differ are absent, so an event without `serviceName` concerns any service.
     ///
-    /// The stream ends when the login ends or the node stops. Returns 503 if too many streams are open on this
-    /// node or from this address.
+    /// The stream ends when the login ends or the node stops.
+    /// Returns 503 if too many streams are open on this node or from this address.
     pub struct StreamEvents {
         /// The last id received; the header `Last-Event-ID` takes precedence. An id of another member or an
         /// earlier run gives `reset`.
@@ -77,7 +77,8 @@ types! {
         pub total: Option<u32>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub cause: Option<Cause>,
-        /// The code of a check (`http.status`) or of a rollback, or the topic of a difference between members.
+        /// The code of a check (`http.status`) or of a rollback, or the topic of a
+        /// difference between members.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub code: Option<String>,
         /// The message of a check or a rollback, what differs between members, or the note on a proposal.
@@ -195,7 +196,8 @@ types! {
     ///
     /// Without `service`, returns the services that were unhealthy in that time, the latest change first.
     pub struct GetServiceHistory {
-        /// `NAMESPACE@@GROUP@@NAME`, repeated up to 200 times. Those that the caller may not read are omitted.
+        /// `NAMESPACE@@GROUP@@NAME`, repeated up to 200 times.
+        /// Those that the caller may not read are omitted.
         #[serde(default)]
         pub service: Vec<String>,
         /// Applies without `service`. Default: all namespaces.

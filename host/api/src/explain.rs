@@ -225,8 +225,8 @@ types! {
         pub left_out_by: Option<ListStepKind>,
     }
 
-    /// A step of the selection. `protection` and `filter` have further fields; `filter` is present only if one
-    /// is bound.
+    /// A step of the selection.
+    /// `protection` and `filter` have further fields; `filter` is present only if one is bound.
     pub struct ListStep {
         pub step: ListStepKind,
         pub left: usize,

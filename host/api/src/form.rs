@@ -3,7 +3,8 @@
 use serde::Serialize;
 use serde_json::Value;
 
-/// Returns the names and values of the parameters of `request`. `None` is left out, and a list repeats its name.
+/// Returns the names and values of the parameters of `request`.
+/// `None` is left out, and a list repeats its name.
 ///
 /// # Errors
 /// Fails if `request` cannot be serialized.

@@ -16,7 +16,8 @@ pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 routes! {
     ImportBatch: Post "/v3/admin/muster/import", Write Migration => BatchResults, input = Input::Json;
     ImportInstance: Post "/v3/admin/muster/import/instance", Write Migration => ImportedInstanceResult;
-    RemoveImportedInstance: Delete "/v3/admin/muster/import/instance", Write Migration => ImportedInstanceResult;
+    RemoveImportedInstance: Delete "/v3/admin/muster/import/instance",
+        Write Migration => ImportedInstanceResult;
     // Public, because the importer asks its source too, and must not send it the target's credentials.
     GetClusterId: Get "/v3/admin/muster/import/cluster", Public => ClusterIdentity;
     // Seeds reach every namespace and are exempt from quotas.
@@ -86,16 +87,17 @@ types! {
     pub struct PutSeeds {
         /// Each entry is the complete list of a service. Other services are not affected.
         pub services: Vec<SeededService>,
-        /// The name of the registry, which every reader of these services sees: at most 256 bytes. Default: `Nacos`.
+        /// The name of the registry, which every reader of these services sees: at most 256 bytes.
+        /// Default: `Nacos`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub source: Option<String>,
         /// The time for which the seeds last without another request: 1 to 600,000. Default: 120,000.
         pub ttl_millis: Option<u64>,
         /// The time for which an earlier seed that is now omitted stays: at most 60,000. Default: 10,000.
         pub grace_millis: Option<u64>,
-        /// Whether providers also move to the other registry. An instance of these services then stays listed for
-        /// the grace period after its connection has ended. During a migration, the seeds also outlast a pause of all
-        /// requests, for `naming.source-grace`. Default: false.
+        /// Whether providers also move to the other registry. An instance of these services then stays listed
+        /// for the grace period after its connection has ended. During a migration, the seeds also outlast a
+        /// pause of all requests, for `naming.source-grace`. Default: false.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub two_way: Option<bool>,
     }
@@ -140,7 +142,8 @@ types! {
     ///
     /// Status 503 means that the member is starting or cut off from the others.
     pub struct ListRegistrations {
-        /// With `revision`, the values of an earlier response, to get only the services that have changed since.
+        /// With `revision`, the values of an earlier response, to get only the services that
+        /// have changed since.
         pub run: Option<String>,
         pub revision: Option<u64>,
     }
@@ -195,7 +198,8 @@ codes! {
     pub enum ImportedInstanceResult { Done, RegisteredHere, Unsupported }
 }
 
-/// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its JSON in memory.
+/// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its
+/// JSON in memory.
 fn bounded_counts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
     struct CountsVisitor;
     impl<'de> Visitor<'de> for CountsVisitor {

@@ -92,7 +92,8 @@ pub enum AccessItem {
     DeleteRole(String, String),
     /// Revokes a permission.
     DeletePermission(String, String, String),
-    /// Compares a role with these users, and these resources and actions. Writes nothing. The role is new if it does not
-    /// exist, and conflicting if it has another permission. The code [`OTHER_HOLDERS`] says that it has another holder.
+    /// Compares a role with these users, and these resources and actions. Writes nothing. The role is new if
+    /// it does not exist, and conflicting if it has another permission. The code [`OTHER_HOLDERS`] says that
+    /// it has another holder.
     CompareRole(String, BTreeSet<String>, Vec<(String, String)>),
 }

@@ -24,7 +24,8 @@ types! {
         /// The value of `lookup.type` in the settings files.
         #[serde(rename = "type")]
         pub kind: String,
-        /// Switches even if the lookup omits members that are up. Voters stay listed until they stop or are removed.
+        /// Switches even if the lookup omits members that are up.
+        /// Voters stay listed until they stop or are removed.
         #[serde(default, skip_serializing_if = "is_default")]
         pub force: bool,
     }

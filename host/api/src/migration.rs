@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 
 routes! {
     GetMigration: Get "/v3/admin/muster/migration", Read Backups => MigrationState;
-    ChangeMigration: Post "/v3/admin/muster/migration", Write Migration => MigrationResult, input = Input::Json;
+    ChangeMigration: Post "/v3/admin/muster/migration",
+        Write Migration => MigrationResult, input = Input::Json;
     ListMigrationDigests: Get "/v3/admin/muster/migration/digests", Read Backups => MigrationDigests;
     ListItemBases: Get "/v3/admin/muster/migration/items", Read Migration => ItemBases;
-    RecordItems: Put "/v3/admin/muster/migration/items", Write Migration => MigrationResult, input = Input::Json;
+    RecordItems: Put "/v3/admin/muster/migration/items",
+        Write Migration => MigrationResult, input = Input::Json;
     GetLinkState: Get "/v3/admin/muster/migration/link", Read Services => LinkState;
 }
 

@@ -1,4 +1,5 @@
-//! Namespaces, and the quotas of configurations. Source: Nacos `NamespaceControllerV3`, `CapacityControllerV3`.
+//! Namespaces, and the quotas of configurations.
+//! Source: Nacos `NamespaceControllerV3`, `CapacityControllerV3`.
 
 types! {
     /// List the namespaces, including those that clients use without creating them.

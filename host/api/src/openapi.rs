@@ -75,10 +75,21 @@ pub fn document(context_path: &str) -> Value {
         }
     }
     let mut schemas = generators.responses;
-    let response = |description: &str, schema: Schema| json!({"description": description, "content": {JSON: {"schema": schema}}});
+    let response = |description: &str, schema: Schema| {
+        json!({
+            "description": description,
+            "content": {JSON: {"schema": schema}},
+        })
+    };
     let responses = json!({
-        "Denied": response("The caller is not logged in, or lacks the permission.", schemas.subschema_for::<AccessDenial>()),
-        "Error": response("An invalid request (4xx), or a node that cannot serve it (5xx).", schemas.subschema_for::<ErrorBody>()),
+        "Denied": response(
+            "The caller is not logged in, or lacks the permission.",
+            schemas.subschema_for::<AccessDenial>()
+        ),
+        "Error": response(
+            "An invalid request (4xx), or a node that cannot serve it (5xx).",
+            schemas.subschema_for::<ErrorBody>()
+        ),
     });
     let schemas = schemas.take_definitions(false).into_iter();
     let schemas: Map<_, _> =
@@ -129,7 +140,13 @@ impl Operation {
         let body = |kind: &str, schema: &Value| json!({"content": {kind: {"schema": schema}}});
         let in_query = self.parameters().map(|(name, schema, required)| {
             let description = schema["description"].as_str().unwrap_or_default();
-            json!({"name": name, "in": "query", "required": required, "description": description, "schema": schema})
+            json!({
+                "name": name,
+                "in": "query",
+                "required": required,
+                "description": description,
+                "schema": schema,
+            })
         });
         match self.input {
             Input::Json => operation["requestBody"] = body(JSON, &self.request),
@@ -149,7 +166,11 @@ impl Operation {
                     json!({"code": {"type": "integer"}, "message": {"type": "string"}, "data": data});
                 body(
                     JSON,
-                    &json!({"type": "object", "required": ["code", "message", "data"], "properties": properties}),
+                    &json!({
+                        "type": "object",
+                        "required": ["code", "message", "data"],
+                        "properties": properties,
+                    }),
                 )
             }
             Output::Json => body(JSON, &data),

@@ -102,9 +102,9 @@ types! {
     pub enum Problem {
         /// `service-down`: no enabled instance is healthy. `service-protected`: some are, and the protection
         /// threshold is reached. `service-degraded`: some are unhealthy. `service-empty`: it has subscribers
-        /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its failures
-        /// hide none. `batches-skipped`: a check leaves out instances that are registered in a batch.
-        /// The other codes are for a service that declares a single primary.
+        /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its
+        /// failures hide none. `batches-skipped`: a check leaves out instances that are registered in a
+        /// batch. The other codes are for a service that declares a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
             code: ProblemCode,

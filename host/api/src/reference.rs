@@ -30,7 +30,8 @@ fn route_reference_is_up_to_date() {
     let mut page = String::from(
         "# Admin routes\n\n\
          <!-- Generated from host/api by `cargo test -p muster-api reference`. -->\n\n\
-         Required parameters are bold. The OpenAPI document also describes the responses; see [Admin API](admin-api.md).\n",
+         Required parameters are bold. The OpenAPI document also describes the responses; see [Admin \
+         API](admin-api.md).\n",
     );
     let mut generators = Generators::new();
     for (tag, routes) in FAMILIES {

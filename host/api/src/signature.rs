@@ -40,7 +40,8 @@ pub fn sign(key: &hmac::Key, signed: &SignedRequest<'_>, date: Millis) -> String
     format!("{SIGNATURE_SCHEME}{}.{signature}", date.0)
 }
 
-/// Returns whether `text`, the `Authorization` value without its scheme, is a recent signature of the request.
+/// Returns whether `text`, the `Authorization` value without its scheme, is a recent signature
+/// of the request.
 pub fn verify(key: &hmac::Key, text: &str, signed: &SignedRequest<'_>, now: Millis) -> bool {
     let parts = text.split_once('.').and_then(|(date, signature)| {
         Some((date.parse::<u64>().ok()?, URL_SAFE_NO_PAD.decode(signature).ok()?))

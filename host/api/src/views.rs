@@ -185,11 +185,12 @@ types! {
         /// With `compare`: the result of the check in effect, unless the instance is not checked.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub current: Option<CheckTestResult>,
-        /// With `compare`: whether the outcome or a published fact would change. Release 0.4.0 does not compare.
+        /// With `compare`: whether the outcome or a published fact would change.
+        /// Release 0.4.0 does not compare.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub changes: Option<bool>,
-        /// With `faults`: the verdict for each simulated fault. Absent if the instance has no allowed address, and
-        /// before release 0.6.0.
+        /// With `faults`: the verdict for each simulated fault.
+        /// Absent if the instance has no allowed address, and before release 0.6.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub faults: Option<Vec<CheckFaultResult>>,
     }

@@ -68,7 +68,8 @@ pub(crate) struct PluginCallArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
     /// Event hook: JSON file of events, such as
-    /// `[{"id":"1","kind":"test","summary":"hello","fields":[["service","shop"]]}]` [default: one sample event]
+    /// `[{"id":"1","kind":"test","summary":"hello","fields":[["service","shop"]]}]` [default:
+    /// one sample event]
     #[arg(long, value_name = "FILE")]
     events: Option<PathBuf>,
 }
@@ -112,7 +113,8 @@ pub(super) fn validator_unsupported() -> Failure {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallCommand {
     Run,
-    /// Calls only health checks, and ignores `[plugins.grants]`: the plugin gets any secret, and the limits of its manifest.
+    /// Calls only health checks, and ignores `[plugins.grants]`: the plugin gets any secret, and the limits
+    /// of its manifest.
     Probe,
 }
 
@@ -360,7 +362,8 @@ pub(super) fn code(end: &TraceEnd) -> u8 {
     }
 }
 
-/// Formats a call's result, cost and host calls: their summaries if it has any, or else the steps of the trace.
+/// Formats a call's result, cost and host calls: their summaries if it has any, or else the steps
+/// of the trace.
 pub(super) fn as_text(report: &TestCallReport) -> String {
     let header = &report.trace.header;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];

@@ -127,7 +127,8 @@ pub(super) const EVENT_HOOK: RustTemplate = template!(
 );
 pub(super) const CONFIG_VALIDATOR: RustTemplate = template!(
     "config-validator",
-    "muster plugin check dist/{{name}}.wasm --content new.properties --previous old.properties   # its findings"
+    "muster plugin check dist/{{name}}.wasm --content new.properties --previous old.properties   # its \
+     findings"
 );
 
 #[cfg(test)]

@@ -91,7 +91,12 @@ struct Violation {
 
 pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
     let trace = read(&fuzz.trace)?;
-    let passed = |end: &TraceEnd| matches!(end, TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning");
+    let passed = |end: &TraceEnd| {
+        matches!(
+            end,
+            TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning"
+        )
+    };
     if !matches!(trace.header.input, TraceInput::Check(_)) || !passed(&trace.end) {
         return Err(Failure::usage(format!(
             "{}: must be a trace of a health check that passed",
@@ -167,8 +172,10 @@ fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
     let trace = fuzz.trace.display();
     Some(format!(
         "no mutations were run\n\
-         if the plugin is wrong:  `muster plugin replay {plugin} {trace}` shows the first step that diverges\n\
-         if the trace is stale:   record a healthy target again: `muster plugin record {plugin} --target HOST:PORT --out {trace}`"
+         if the plugin is wrong:  `muster plugin replay {plugin} {trace}` shows the first step that \
+         diverges\n\
+         if the trace is stale:   record a healthy target again: `muster plugin record {plugin} --target \
+         HOST:PORT --out {trace}`"
     ))
 }
 
@@ -301,7 +308,13 @@ fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) 
     let advice = advice(fuzz, violations);
     let shown: Vec<Value> =
         violations.iter().map(|violation| json!({"what": violation.case, "why": violation.reason})).collect();
-    json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice})
+    json!({
+        "ok": violations.is_empty(),
+        "seed": fuzz.seed,
+        "ends": outcomes,
+        "broken": shown,
+        "advice": advice,
+    })
 }
 
 #[cfg(test)]

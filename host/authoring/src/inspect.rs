@@ -101,7 +101,14 @@ impl SignatureSummary {
     }
 
     fn json(&self) -> Value {
-        let to_json = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| json!({ "key": key.to_string(), "good": is_valid, "trusted": name.is_some(), "name": name });
+        let to_json = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| {
+            json!({
+                "key": key.to_string(),
+                "good": is_valid,
+                "trusted": name.is_some(),
+                "name": name,
+            })
+        };
         self.signers.iter().map(to_json).collect()
     }
 }
@@ -194,9 +201,15 @@ fn grants(manifest: &PluginManifest) -> Vec<String> {
 fn grants_json(manifest: &PluginManifest) -> Value {
     let grants = &manifest.grants;
     json!({
-        "dial": grants.dial, "fetch": grants.fetch, "hosts": grants.hosts, "files": grants.files, "names": grants.names,
-        "wasi-sockets": grants.wasi_sockets, "sealed-secrets": grants.sealed_secrets,
-        "privileged-settings": grants.privileged_settings, "ports": grants.ports,
+        "dial": grants.dial,
+        "fetch": grants.fetch,
+        "hosts": grants.hosts,
+        "files": grants.files,
+        "names": grants.names,
+        "wasi-sockets": grants.wasi_sockets,
+        "sealed-secrets": grants.sealed_secrets,
+        "privileged-settings": grants.privileged_settings,
+        "ports": grants.ports,
     })
 }
 

@@ -82,7 +82,8 @@ const PROBE: KindTemplate = KindTemplate {
         "traces/refused.trace",
     ),
     rust: &embedded::HEALTH_CHECK,
-    fuzz_hint: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the responses.\n",
+    fuzz_hint: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the \
+                responses.\n",
 };
 const LOOKUP: KindTemplate = KindTemplate {
     noun: "lookup",
@@ -159,14 +160,22 @@ pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
     title: "JavaScript",
     id: "javascript",
     prerequisites: "Node.js 18 or later with npm",
-    build: files!("examples/probes/javascript": "build", "last_words.js", "package-lock.json", "package.json", "unasync.js", "web.js"),
+    build: files!(
+        "examples/probes/javascript": "build",
+        "last_words.js",
+        "package-lock.json",
+        "package.json",
+        "unasync.js",
+        "web.js"
+    ),
     readme: include_str!("../../../examples/probes/javascript/README.md"),
     uses_tool: false,
     probe: files!("examples/probes/javascript": "plugin.toml", "probe.js"),
     lookup: files!("sdk/templates/script/javascript": "lookup.js"),
     filter: &[],
     filter_unsupported: Some(
-        "componentize-qjs does not release borrowed resources (seen with 0.4.5 and 0.5.0), so every call traps",
+        "componentize-qjs does not release borrowed resources (seen with 0.4.5 and 0.5.0), so every \
+         call traps",
     ),
     limits: "",
     imports_all: true,
@@ -203,7 +212,8 @@ impl LanguageTemplate {
     pub(super) fn unsupported_reason(&self, kind: PluginKind) -> Option<String> {
         if KindTemplate::for_kind(kind).is_none() {
             return Some(format!(
-                "there is no template for {} in {}; use --lang rust, or build against the interfaces from `muster plugin wit DIR`",
+                "there is no template for {} in {}; use --lang rust, or build against the interfaces from \
+                 `muster plugin wit DIR`",
                 kind.with_article(),
                 self.title
             ));
@@ -282,7 +292,8 @@ impl LanguageTemplate {
 
     fn readme(&self, name: &str, kind_template: &KindTemplate) -> String {
         let tool = if self.uses_tool {
-            "`tool/` wraps the required parts of `wit-bindgen` and `wasm-tools`; it is compiled once, in about a minute.\n"
+            "`tool/` wraps the required parts of `wit-bindgen` and `wasm-tools`; it is compiled once, in \
+             about a minute.\n"
         } else {
             ""
         };

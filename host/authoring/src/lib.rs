@@ -1,4 +1,5 @@
-//! The subcommands of `muster plugin` for authors: create, build, test, sign and distribute a plugin. None needs a node.
+//! The subcommands of `muster plugin` for authors: create, build, test, sign and distribute a plugin.
+//! None needs a node.
 
 mod bench;
 mod build;
@@ -36,15 +37,15 @@ pub enum Command {
     /// Create a plugin project with passing tests
     ///
     /// A Rust project needs only cargo: the SDK is included and has no dependencies. For other languages, the
-    /// project's README lists the prerequisites. JavaScript does not support push filters, and only Rust has a
-    /// template for event hooks and validators.
+    /// project's README lists the prerequisites.
+    /// JavaScript does not support push filters, and only Rust has a template for event hooks and validators.
     New(new::NewProjectArgs),
     /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
     ///
     /// Uses cargo if there is a Cargo.toml, and otherwise the project's `build` script, which must write
     /// target/component.wasm. Generated projects with the same MUSTER_TOOLCHAINS=DIR share the tools that
-    /// their scripts install. If the project has no plugin.toml, one is written from the component's name, kind
-    /// and imports.
+    /// their scripts install.
+    /// If the project has no plugin.toml, one is written from the component's name, kind and imports.
     Build(build::BuildArgs),
     /// Write the WIT interfaces of plugins to a directory, for generating bindings in any language
     Wit(wit::WitArgs),

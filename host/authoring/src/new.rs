@@ -117,11 +117,13 @@ fn next_steps(new: &NewProjectArgs) -> String {
     let kind = new.kind.kind().with_article();
     match new.lang.template() {
         None => format!(
-            "{name}/ is {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  muster plugin check dist/{name}.wasm"
+            "{name}/ is {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  \
+             muster plugin check dist/{name}.wasm"
         ),
         Some(template) => format!(
             "{name}/ is {kind} plugin in {}. Building it requires {}. Next:\n\
-             \n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  muster plugin check .",
+             \n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  \
+             muster plugin check .",
             template.title, template.prerequisites
         ),
     }

@@ -1,4 +1,5 @@
-//! `muster probe run`: `muster plugin run` for a health check, with the JSON and the exit codes that it has always had.
+//! `muster probe run`: `muster plugin run` for a health check, with the JSON and the exit codes that it
+//! has always had.
 
 use crate::call::{CallCommand, LoadedPlugin, as_text, code, end_lines, saved_state};
 use crate::run::{self, PluginRunArgs};

@@ -33,8 +33,8 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
         return Ok(Toolchain::Script { script, output: absolute.join(SCRIPT_OUTPUT) });
     }
     Err(Failure::usage(format!(
-        "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {SCRIPT_OUTPUT}; create one \
-         with `muster plugin new NAME --kind … --lang …`",
+        "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {SCRIPT_OUTPUT}; create \
+         one with `muster plugin new NAME --kind … --lang …`",
         root.display()
     )))
 }

@@ -68,7 +68,8 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
     if !report.trace.header.withheld.is_empty() {
         let keys = report.trace.header.withheld.join(", ");
         print_line(&format!(
-            "{:<9} {keys}: the trace contains neither the secret nor the data sent, and tokens in responses are masked",
+            "{:<9} {keys}: the trace contains neither the secret nor the data sent, and tokens in responses \
+             are masked",
             "withheld"
         ));
         let replayed = runtime.block_on(loaded.host.replay(loaded.name(), &report.trace));

@@ -37,7 +37,8 @@ pub fn write(path: &Path, content: &[u8], mode: u32, fsync: Fsync) -> io::Result
     file.commit(fsync).map(drop)
 }
 
-/// A file that is written in pieces and replaces its destination on [`commit`](Self::commit). Dropping it discards it.
+/// A file that is written in pieces and replaces its destination on [`commit`](Self::commit).
+/// Dropping it discards it.
 #[derive(Debug)]
 pub struct AtomicFile {
     temporary: NamedTempFile,

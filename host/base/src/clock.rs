@@ -15,17 +15,19 @@ pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
 const PAUSE_THRESHOLD_MS: u64 = 1_000;
 /// A longer pause is a stall: it exceeds the request timeout of the SDKs, which then reconnect.
 const STALL_THRESHOLD_MS: u64 = 3_000;
-/// A longer gap between two ticks is a stall too: the process runs, but every task waits that long for its turn, and an
-/// exchange with a client takes several turns.
+/// A longer gap between two ticks is a stall too: the process runs, but every task waits that long for its
+/// turn, and an exchange with a client takes several turns.
 const OVERLOAD_THRESHOLD_MS: u64 = 1_500;
 
 /// The node's clock. Clones are cheap and share their state.
 ///
 /// | purpose | method | when a system clock is set |
 /// |---|---|---|
-/// | timeouts | [`now`](Self::now) | unaffected; nor does it count a pause (VM migration, `SIGSTOP`), which would expire clients whose heartbeats wait in socket buffers |
+/// | timeouts | [`now`](Self::now) | unaffected; nor does it count a pause |
 /// | stored times, expiry | [`date`](Self::date) | follows it, unless the other members outvote it |
 /// | deleting data by age | [`deletion_date`](Self::deletion_date) | unknown for an hour |
+///
+/// Counting a pause (VM migration, `SIGSTOP`) would expire clients whose heartbeats wait in socket buffers.
 /// | `lastRefTime` | [`list_time`](Self::list_time) | never decreases |
 #[derive(Clone, Debug)]
 pub struct Clock(Arc<Inner>);
@@ -113,13 +115,14 @@ impl Clock {
         Millis(self.0.paused.load(Ordering::Acquire))
     }
 
-    /// Returns the value of `now` during the latest pause or overload that was long enough for clients to give up.
+    /// Returns the value of `now` during the latest pause or overload that was long enough for clients
+    /// to give up.
     pub fn last_stall(&self) -> Option<Millis> {
         *self.0.resume_lock.lock()
     }
 
-    /// Returns the time since the Unix epoch: that of the system clock, or of the other members' clocks if they
-    /// outvote it. It jumps in either direction when they are corrected.
+    /// Returns the time since the Unix epoch: that of the system clock, or of the other members' clocks if
+    /// they outvote it. It jumps in either direction when they are corrected.
     pub fn date(&self) -> Millis {
         self.date_and_offset().0
     }
@@ -130,13 +133,14 @@ impl Clock {
         (self.0.uptime().shifted(offset), offset)
     }
 
-    /// Returns the date of this machine's clock, for comparing it with others, and with times that other programs on
-    /// this machine took.
+    /// Returns the date of this machine's clock, for comparing it with others, and with times that other
+    /// programs on this machine took.
     pub fn system_date(&self) -> Millis {
         system_time().shifted(self.0.test_offset)
     }
 
-    /// Returns a date by which data may be deleted, or `None` if the date has not been steady for long enough.
+    /// Returns a date by which data may be deleted, or `None` if the date has not been steady
+    /// for long enough.
     pub fn deletion_date(&self) -> Option<Millis> {
         self.0.vote().deletion_date(self.0.uptime())
     }
@@ -151,14 +155,14 @@ impl Clock {
         self.0.uptime().shifted(self.0.gradual_offset.load(Ordering::Relaxed))
     }
 
-    /// Returns the gradual date for an instance list. It never decreases, because clients discard a list older
-    /// than the one they have.
+    /// Returns the gradual date for an instance list.
+    /// It never decreases, because clients discard a list older than the one they have.
     pub fn list_time(&self) -> Millis {
         self.list_time_at(Instant::now())
     }
 
-    /// Like [`list_time`](Self::list_time), but reuses a recent `Instant`. Reading the clock costs as much as a
-    /// service lookup.
+    /// Like [`list_time`](Self::list_time), but reuses a recent `Instant`.
+    /// Reading the clock costs as much as a service lookup.
     pub fn list_time_at(&self, instant: Instant) -> Millis {
         let time =
             self.0.elapsed_at(instant).saturating_add_signed(self.0.gradual_offset.load(Ordering::Relaxed));

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 /// A histogram of durations. Clones share their counts.
 ///
-/// Values are stored in nanoseconds, so that sums are exact and one histogram can be exported in seconds and in milliseconds.
+/// Values are stored in nanoseconds, so that sums are exact and one histogram can be exported in seconds and
+/// in milliseconds.
 #[derive(Clone, Debug)]
 pub struct DurationHistogram(Histogram);
 
@@ -44,8 +45,8 @@ impl DurationHistogram {
         histogram
     }
 
-    /// Returns the upper bound of the bucket that holds the given percentile: zero without samples, and the last bound if
-    /// the percentile lies above it.
+    /// Returns the upper bound of the bucket that holds the given percentile: zero without samples, and the
+    /// last bound if the percentile lies above it.
     pub fn percentile(&self, percent: u64) -> Duration {
         let metric = self.0.metric();
         let buckets = metric.get_histogram().get_bucket();

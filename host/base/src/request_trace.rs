@@ -1,10 +1,11 @@
 //! Request ids, the span of a request, and the access log.
 //!
-//! A front end starts a [`RequestTrace`] and runs the request in its scope. Code within the scope adds what it learns
-//! with [`record_route`] and [`record_user`], and calls to other members carry the [`TraceContext`]. Spawned tasks do
-//! not inherit the scope.
+//! A front end starts a [`RequestTrace`] and runs the request in its scope. Code within the scope adds what
+//! it learns with [`record_route`] and [`record_user`], and calls to other members carry the
+//! [`TraceContext`]. Spawned tasks do not inherit the scope.
 //!
-//! While the log filter disables both targets, a trace is only an id on the stack: it allocates, formats and locks nothing.
+//! While the log filter disables both targets, a trace is only an id on the stack: it allocates, formats and
+//! locks nothing.
 
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -182,7 +183,8 @@ enum RequestSource {
     Member { member: u64, call: String },
 }
 
-/// The fields of the span and the access log. Parameters, headers, bodies and error messages must not be among them.
+/// The fields of the span and the access log.
+/// Parameters, headers, bodies and error messages must not be among them.
 struct RequestRecord {
     id: RequestId,
     client: String,
@@ -214,12 +216,33 @@ impl Drop for RequestRecord {
         match &self.source {
             RequestSource::Client => {
                 let status = self.status.get().copied().unwrap_or(CLIENT_CLOSED_REQUEST);
-                tracing::info!(target: ACCESS_LOG_TARGET, parent: None, id, route, client, user, status, duration_ms, "request");
+                tracing::info!(
+                    target: ACCESS_LOG_TARGET,
+                    parent: None,
+                    id,
+                    route,
+                    client,
+                    user,
+                    status,
+                    duration_ms,
+                    "request"
+                );
             }
             RequestSource::Member { member, call } => {
                 let member = *member;
                 let call = call.as_str();
-                tracing::info!(target: ACCESS_LOG_TARGET, parent: None, id, route, client, user, member, call, duration_ms, "forwarded request");
+                tracing::info!(
+                    target: ACCESS_LOG_TARGET,
+                    parent: None,
+                    id,
+                    route,
+                    client,
+                    user,
+                    member,
+                    call,
+                    duration_ms,
+                    "forwarded request"
+                );
             }
         }
     }

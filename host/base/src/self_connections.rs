@@ -1,8 +1,8 @@
 //! Recognises connections that this process opens to its own HTTP port.
 //!
-//! Anyone who may register an instance can point its health check at the node. Such a connection comes from loopback, but must not
-//! get the privileges of a local caller. The connecting side [`record`]s it before sending anything, and the accepting side
-//! [`take`]s the record once the first byte has arrived.
+//! Anyone who may register an instance can point its health check at the node. Such a connection comes from
+//! loopback, but must not get the privileges of a local caller. The connecting side [`record`]s it before
+//! sending anything, and the accepting side [`take`]s the record once the first byte has arrived.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;

@@ -63,7 +63,8 @@ const NOT_READY_MESSAGE: &str = "naming not in readiness";
 pub struct StatusCondition(ArcSwapOption<String>);
 
 impl StatusCondition {
-    /// Marks the condition as failed if there is a `failure`, which is shown to operators, and as met otherwise.
+    /// Marks the condition as failed if there is a `failure`, which is shown to operators, and
+    /// as met otherwise.
     pub fn set(&self, failure: Option<String>) {
         self.0.store(failure.map(Arc::new));
     }

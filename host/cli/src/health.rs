@@ -56,7 +56,8 @@ impl HealthArgs {
             ));
         }
         let tls = Tls::load(None, self.cert.as_deref()).map_err(Failure::failed)?;
-        // As in the kubelet's probes: a node's certificate rarely names its local address, and no secret is sent.
+        // As in the kubelet's probes: a node's certificate rarely names its local address, and no
+        // secret is sent.
         Ok(tls.with_verifier(muster_client::verifier::any()))
     }
 }

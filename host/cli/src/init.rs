@@ -121,8 +121,9 @@ impl InitArgs {
             .ok_or_else(|| Failure::usage(format!("port {port} leaves no room for gRPC, 1000 above it")))?;
         let path = self.directory.join(SETTINGS_FILE);
         let steps = format!(
-            "Start the node:\n  muster serve --config {}\n\nThen, in another shell, create the administrator:\n  \
-             export MUSTER_SERVER='http://{}'\n  muster access bootstrap",
+            "Start the node:\n  muster serve --config {}\n\n\
+             Then, in another shell, create the administrator:\n  export MUSTER_SERVER='http://{}'\n  \
+             muster access bootstrap",
             quoted(&path),
             crate::local_node::reachable(self.bind)
         );
@@ -194,8 +195,8 @@ fn validate(members: &[Member]) -> Result<(), Failure> {
             })?;
             if let Some(other) = used.insert((host, port), member) {
                 return Err(Failure::usage(format!(
-                    "{other} and {member} both need port {port}. A member also uses its port plus 1000 and plus \
-                     1001, so on one machine choose ports such as 8848, 8858 and 8868"
+                    "{other} and {member} both need port {port}. A member also uses its port plus 1000 and \
+                     plus 1001, so on one machine choose ports such as 8848, 8858 and 8868"
                 )));
             }
         }
@@ -229,7 +230,8 @@ cluster = { file = "cluster.secret" }
 data-dir = "data"
 {address}
 [http]
-# Serves the HTTP APIs and the console; gRPC uses this port plus 1000. 127.0.0.1 accepts only this machine, 0.0.0.0 all.
+# Serves the HTTP APIs and the console; gRPC uses this port plus 1000.
+# 127.0.0.1 accepts only this machine, 0.0.0.0 all.
 bind = "{bind}"
 
 [plugins]
@@ -237,7 +239,8 @@ bind = "{bind}"
 directory = "{PLUGIN_DIRECTORY}"
 
 [access]
-# "open" (the default): anyone who reaches the ports can register services, and read and change configurations.
+# "open" (the default): anyone who reaches the ports can register services,
+# and read and change configurations.
 # "login": clients need a user; create one with `muster access user add`.
 # clients = "login"
 {cluster}"#

@@ -79,10 +79,11 @@ enum Command {
     /// output and keeps that line in DATA-DIR/muster.ready while it stays ready. Logs go to standard error.
     /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
     /// second signal, more than a second later, exits immediately. SIGHUP reloads health checks, hooks,
-    /// filters, secrets, grants, TLS and the log level; an invalid file changes nothing. Files of secrets are also
-    /// reloaded when they change.
+    /// filters, secrets, grants, TLS and the log level; an invalid file changes nothing.
+    /// Files of secrets are also reloaded when they change.
     ///
-    /// Without a settings file, the node listens on 127.0.0.1:8848 and keeps its data in ~/.local/share/muster.
+    /// Without a settings file, the node listens on 127.0.0.1:8848 and keeps its data in
+    /// ~/.local/share/muster.
     Serve {
         /// Settings file; `muster init --reference` documents every key. Default: MUSTER_CONFIG, or
         /// /etc/muster/muster.toml if it exists
@@ -140,8 +141,8 @@ enum Command {
     ///
     /// Validates the file and its checks, then makes the changes one by one and stops at the first that
     /// fails. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
-    /// --prune; services and bindings are never deleted. It probes with new checks for a few seconds, and warns if
-    /// a healthy instance would fail.
+    /// --prune; services and bindings are never deleted.
+    /// It probes with new checks for a few seconds, and warns if a healthy instance would fail.
     Apply(naming::apply::ApplyArgs),
     /// Read, publish, search and roll back configurations
     Config {
@@ -256,13 +257,13 @@ enum Command {
 enum ProbeCommand {
     /// Probe a target once: `muster plugin run` for a health check
     ///
-    /// Takes only the secrets from --config, and needs no grant for them. Example: muster probe run MYSQL --target
-    /// 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
+    /// Takes only the secrets from --config, and needs no grant for them.
+    /// Example: muster probe run MYSQL --target 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
     Run(muster_authoring::ProbeRunArgs),
 }
 
-/// Runs the command line. While a node runs, `release_memory` is called every second to return unused memory to
-/// the system.
+/// Runs the command line.
+/// While a node runs, `release_memory` is called every second to return unused memory to the system.
 pub fn run(release_memory: fn()) -> ExitCode {
     let cli = invocation::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
     if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {

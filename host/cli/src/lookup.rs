@@ -27,7 +27,8 @@ pub(super) enum Command {
         /// The value of lookup.type in the settings files
         #[arg(value_name = "TYPE")]
         kind: String,
-        /// Switch even if the lookup omits members that are up; voters stay listed until they stop or are removed
+        /// Switch even if the lookup omits members that are up; voters stay listed until they stop
+        /// or are removed
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -109,7 +109,8 @@ async fn create(
 }
 
 impl NamespaceArgs {
-    /// Finds the namespace. Like Nacos, a node acknowledges changes to one that was never created, and ignores them.
+    /// Finds the namespace.
+    /// Like Nacos, a node acknowledges changes to one that was never created, and ignores them.
     async fn find(&self) -> Result<Namespace, Failure> {
         let namespaces = self.server.call(&ListNamespaces {}).await?.data;
         let found = select(&namespaces, &self.namespace)?
@@ -120,8 +121,8 @@ impl NamespaceArgs {
         }
         if self.server.call(&CheckNamespace { namespace_id: id.clone() }).await?.data == 0 {
             return Err(Failure::failed(format!(
-                "namespace {id} was never created, and is listed for as long as it has configurations or services; \
-                 `muster namespace create {id}` gives it a name"
+                "namespace {id} was never created, and is listed for as long as it has configurations or \
+                 services; `muster namespace create {id}` gives it a name"
             )));
         }
         Ok(found.clone())

@@ -1,6 +1,7 @@
 //! Generates the command-line and settings references of the manual.
 //!
-//! Each test rewrites its page and fails if the page was out of date, so that the change can be reviewed and committed.
+//! Each test rewrites its page and fails if the page was out of date, so that the change can be
+//! reviewed and committed.
 
 use clap::{Arg, Command};
 use std::fmt::Write;
@@ -79,7 +80,8 @@ fn cli_reference_is_up_to_date() {
     let mut cli = crate::command();
     cli.build();
     let mut page = String::from(
-        "# Command-line reference\n\n<!-- Generated from `muster --help` by `cargo test -p muster reference`. -->\n\n",
+        "# Command-line reference\n\n\
+         <!-- Generated from `muster --help` by `cargo test -p muster reference`. -->\n\n",
     );
     write!(
         page,
@@ -98,14 +100,19 @@ fn settings_reference_is_up_to_date() {
     let mut page = String::from(
         "# Settings reference\n\n\
          <!-- Generated from host/server/reference.toml by `cargo test -p muster reference`. -->\n\n\
-         A node reads one TOML file: `muster serve --config muster.toml`. An empty file is valid, unknown keys are errors, and\n\
+         A node reads one TOML file: `muster serve --config muster.toml`. An empty file is valid, unknown \
+         keys are errors, and\n\
          `muster check-config muster.toml` validates a file without starting a node.\n\
          [reference.toml](../../server/reference.toml) has the same settings as a file to copy from.\n\n\
-         - Durations are written `\"500ms\"`, `\"5s\"`, `\"2m\"`, `\"1h\"`; sizes `\"64KiB\"`, `\"16MiB\"`, `\"1GiB\"`.\n\
+         - Durations are written `\"500ms\"`, `\"5s\"`, `\"2m\"`, `\"1h\"`; sizes `\"64KiB\"`, `\"16MiB\"`, \
+         `\"1GiB\"`.\n\
          - Relative paths are resolved against the directory of the file.\n\
-         - The variable `MUSTER_SECTION__KEY` overrides a setting: `MUSTER_HTTP__BIND=0.0.0.0:8848` sets `http.bind`.\n\
-         - A list in a variable is a TOML array, `MUSTER_DNS__NAMESPACES='[\"public\", \"dev\"]'`, or has commas: `public,dev`. Lists of\n  \
-         tables, such as `[[hook]]`, need the file. A plugin's own settings, such as `lookup.settings`, are passed as written.\n",
+         - The variable `MUSTER_SECTION__KEY` overrides a setting: `MUSTER_HTTP__BIND=0.0.0.0:8848` sets \
+         `http.bind`.\n\
+         - A list in a variable is a TOML array, `MUSTER_DNS__NAMESPACES='[\"public\", \"dev\"]'`, or has \
+         commas: `public,dev`. Lists of\n  \
+         tables, such as `[[hook]]`, need the file. A plugin's own settings, such as `lookup.settings`, are \
+         passed as written.\n",
     );
     let mut comment = String::new();
     let mut has_table = false;

@@ -29,8 +29,8 @@ pub(super) struct RestoreArgs {
     backup: PathBuf,
     #[command(flatten)]
     data_dir: DataDirArgs,
-    /// Keep running clients logged in; also revives the logins that ended after the backup. Needs the settings with
-    /// the backup's cluster.secret
+    /// Keep running clients logged in; also revives the logins that ended after the backup.
+    /// Needs the settings with the backup's cluster.secret
     #[arg(long)]
     keep_logins: bool,
 }
@@ -72,7 +72,8 @@ fn cluster_secrets(arguments: &DataDirArgs) -> Result<Vec<Secret>, Failure> {
     let cluster = &settings.cluster;
     if cluster.secret.is_none() {
         return Err(Failure::usage(
-            "--keep-logins needs cluster.secret: name settings that have it with --config, instead of --data-dir",
+            "--keep-logins needs cluster.secret: name settings that have it with --config, instead of \
+             --data-dir",
         ));
     }
     let store = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
@@ -101,7 +102,8 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
     format!(
         "Restored {rows} rows, {from}.{plugins}{keys}\n{logins}\n\
          Node {node} is the only member of the new group {group}.\n\
-         Now start it on {}. Start the other members of the new cluster with empty data directories; they replicate all data from it.",
+         Now start it on {}. Start the other members of the new cluster with empty data directories; they \
+         replicate all data from it.",
         data_dir.display()
     )
 }
@@ -125,8 +127,8 @@ impl RestoreObserver for RestoreProgress {
     }
 
     fn additional_rows(&mut self) -> Result<Vec<RowChange>, RestoreError> {
-        const NO_KEY: &str = "the backup has no signing key, because it is an export, is older than 0.6.0, or \
-                              comes from a node without cluster.secret. Omit --keep-logins";
+        const NO_KEY: &str = "the backup has no signing key, because it is an export, is older than 0.6.0, \
+            or comes from a node without cluster.secret. Omit --keep-logins";
         const OTHER_SECRET: &str = "the backup was taken with another cluster.secret. Set that one as \
                                     cluster.previous-secret, or omit --keep-logins";
         let Some(secrets) = &self.secrets else { return Ok(Vec::new()) };

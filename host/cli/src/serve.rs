@@ -15,8 +15,8 @@ use std::time::Duration;
 
 /// Interval between releases of unused memory.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(1);
-/// The limit of open files to ask for if there is no hard limit. macOS has none, but may refuse an unlimited soft
-/// one. Source: its setrlimit(2).
+/// The limit of open files to ask for if there is no hard limit. macOS has none, but may refuse an unlimited
+/// soft one. Source: its setrlimit(2).
 const MACOS_OPEN_MAX: u64 = 10_240;
 
 pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Failure> {

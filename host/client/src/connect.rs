@@ -49,7 +49,8 @@ pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
     Ok((host.trim_matches(['[', ']']), port.unwrap_or(default_port)))
 }
 
-/// Connects to the address of `host` that accepts first, so that a silent one does not use up the caller's timeout.
+/// Connects to the address of `host` that accepts first, so that a silent one does not use up
+/// the caller's timeout.
 ///
 /// # Errors
 /// Fails if the name cannot be resolved, or with the last error once all addresses have failed.

@@ -1,10 +1,11 @@
 //! HTTP/1.1 client with connection pooling, TLS, timeouts and size limits.
 //!
-//! Reads (the safe methods of RFC 9110) share pooled connections, and are repeated once if the connection is lost
-//! before the response. A write is never repeated. It gets a new connection, because its outcome would be unknown
-//! if the server closed an idle one at that moment.
+//! Reads (the safe methods of RFC 9110) share pooled connections, and are repeated once if the connection is
+//! lost before the response. A write is never repeated. It gets a new connection, because its outcome would
+//! be unknown if the server closed an idle one at that moment.
 //!
-//! Redirects are not followed, so credentials reach one host only. Proxy variables in the environment are ignored.
+//! Redirects are not followed, so credentials reach one host only.
+//! Proxy variables in the environment are ignored.
 
 mod body;
 mod connect;
@@ -65,8 +66,8 @@ impl Client {
         }
     }
 
-    /// Sends a request with an absolute URL, and returns when the head of the response has arrived. `timeout` covers
-    /// this call and [`Body::bytes`] together.
+    /// Sends a request with an absolute URL, and returns when the head of the response has arrived.
+    /// `timeout` covers this call and [`Body::bytes`] together.
     ///
     /// # Errors
     /// Returns an error if there is no response. No status is an error.

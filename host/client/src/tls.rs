@@ -38,8 +38,8 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Certif
 pub struct Tls(Arc<ClientConfig>);
 
 impl Tls {
-    /// Trusts the public CAs and the PEM file `ca`, which has CAs or the server's own certificate. The PEM file
-    /// `identity` has a certificate and its key, for mutual TLS.
+    /// Trusts the public CAs and the PEM file `ca`, which has CAs or the server's own certificate.
+    /// The PEM file `identity` has a certificate and its key, for mutual TLS.
     ///
     /// # Errors
     /// Returns an error if a file contains no valid certificate or key.

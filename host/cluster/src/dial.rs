@@ -93,8 +93,9 @@ impl ClusterHub {
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
     }
 
-    /// Returns whether this node is starting, and the listed node that sent `hello` has left its group for another.
-    /// Only `muster raft recover` leads there. The operator has then given this group up, and it must not revive.
+    /// Returns whether this node is starting, and the listed node that sent `hello` has left its group for
+    /// another. Only `muster raft recover` leads there. The operator has then given this group up, and it
+    /// must not revive.
     fn has_replaced_this_group(&self, hello: &PeerHello) -> bool {
         let members = self.store().status().members;
         let address = to_raft_address(&hello.address);
@@ -103,8 +104,8 @@ impl ClusterHub {
             && *self.store().join_state().borrow() != JoinState::CaughtUp
     }
 
-    /// Returns whether this node would join the group of a peer that its member list does not lead to, such as
-    /// a restored copy of the cluster that still lists this address.
+    /// Returns whether this node would join the group of a peer that its member list does not lead to, such
+    /// as a restored copy of the cluster that still lists this address.
     fn would_join_unlisted_group(&self, hello: &PeerHello) -> bool {
         let group = hello.claim.as_ref().and_then(|claim| claim.group);
         let state = self.state();

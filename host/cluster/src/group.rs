@@ -3,9 +3,9 @@
 //! The member with the lowest id bootstraps the group once, when all listed members are reachable, none
 //! belongs to a group, and all see the same members. The leader then admits listed members one at a time. A
 //! node with an empty data directory at the address of another member (after a disk replacement) replaces
-//! that member; a voter that moves there does not. Otherwise only an operator removes members: an absent member may return, and a group that
-//! shrinks automatically can split in two. A removed member that still runs is disconnected, and refused when it
-//! reconnects.
+//! that member; a voter that moves there does not. Otherwise only an operator removes members: an absent
+//! member may return, and a group that shrinks automatically can split in two. A removed member that still
+//! runs is disconnected, and refused when it reconnects.
 
 use super::frame::StatusReport;
 use super::hub::ClusterHub;
@@ -140,7 +140,8 @@ impl MembershipSnapshot<'_> {
         })
     }
 
-    /// Returns the new addresses of the voters that have moved, as far as no two members would then share one.
+    /// Returns the new addresses of the voters that have moved, as far as no two members would
+    /// then share one.
     ///
     /// A shared address marks a replacement, which removes the other member for good. But that member may
     /// only be slower to return, as when two pods swap addresses.
@@ -208,7 +209,11 @@ impl ClusterHub {
                 MembershipAction::Move(moves) => match self.store().move_members(moves.clone()).await {
                     Ok(()) => tracing::info!(?moves, "recorded the new addresses of members"),
                     Err(error) => {
-                        tracing::warn!(?moves, %error, "failed to record the new addresses of members; retrying")
+                        tracing::warn!(
+                            ?moves,
+                            %error,
+                            "failed to record the new addresses of members; retrying"
+                        )
                     }
                 },
             }

@@ -1,6 +1,7 @@
 //! The read and write tasks of one member connection.
 //!
-//! The reader never waits for anything but the socket, so a slow handler or a full queue stalls no other message.
+//! The reader never waits for anything but the socket, so a slow handler or a full queue stalls
+//! no other message.
 
 use super::frame::{MemberFrame, StatusReport, own};
 use super::hub::ClusterHub;

@@ -15,7 +15,8 @@ use tokio::sync::Semaphore;
 
 /// Timeout for a member's response. Source: Nacos's default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum size of a response whose length depends on the data. It shares its connection with Raft's heartbeats.
+/// Maximum size of a response whose length depends on the data.
+/// It shares its connection with Raft's heartbeats.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// Maximum number of queries in flight, which bounds the memory of their responses. Further queries wait.
 const MAX_CONCURRENT_QUERIES: usize = 16;
@@ -65,7 +66,8 @@ impl MissingMember {
     }
 }
 
-/// A result for the whole cluster. Serializes as the object `value`, plus `missingMembers` if it is incomplete.
+/// A result for the whole cluster.
+/// Serializes as the object `value`, plus `missingMembers` if it is incomplete.
 #[derive(Debug, Serialize)]
 pub struct Aggregated<T> {
     /// The combined result of the members that responded.
@@ -268,7 +270,8 @@ mod tests {
             id: id.map(NodeId),
             ..Member::new("127.0.0.1", port, MemberState::Up)
         };
-        // This node, a member with two addresses, an older release, an unreachable member, and one never reached.
+        // This node, a member with two addresses, an older release, an unreachable member, and
+        // one never reached.
         let list = [(1, Some(1)), (2, Some(2)), (22, Some(2)), (3, Some(3)), (4, Some(4)), (5, None)];
         let list = Arc::new(ArcSwap::from_pointee(list.map(member).to_vec()));
         let links = MemberLinks::default();

@@ -4,8 +4,8 @@
 //! follow, carrying the identities, then encrypted chunks. Everything after the preamble has a 2-byte
 //! big-endian length prefix.
 //!
-//! A responder that has another secret sends its [`Standing`] instead of its handshake message, in one byte of plain
-//! text. That tells no more than its readiness does.
+//! A responder that has another secret sends its [`Standing`] instead of its handshake message, in one byte
+//! of plain text. That tells no more than its readiness does.
 
 use muster_base::secret::{Secret, is_well_known};
 use muster_core::cluster::fitness::Standing;

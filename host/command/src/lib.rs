@@ -53,7 +53,8 @@ pub fn warn(message: impl std::fmt::Display) {
     eprint_line(&escape::line(&format!("muster: warning: {message}")));
 }
 
-/// Escapes every string in a node's response for display, so that a line break in users' text cannot forge a line of output.
+/// Escapes every string in a node's response for display, so that a line break in users' text cannot forge a
+/// line of output.
 pub fn escaped(value: &Value) -> Value {
     match value {
         Value::String(text) => escape::line(text).into(),

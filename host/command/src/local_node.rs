@@ -1,6 +1,7 @@
 //! Locates the node that runs on this machine.
 //!
-//! A running node records its endpoint in its data directory, because its settings file may change at any time.
+//! A running node records its endpoint in its data directory, because its settings file may change
+//! at any time.
 
 use crate::Failure;
 use muster_base::atomic_file::{self, Fsync};

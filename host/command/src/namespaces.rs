@@ -30,8 +30,8 @@ pub fn select<'a>(namespaces: &'a [Namespace], argument: &str) -> Result<Option<
     }
 }
 
-/// Returns the ID of the namespace that `argument` selects. A namespace need not be created before it is used, so
-/// an unknown argument is an ID, with a warning.
+/// Returns the ID of the namespace that `argument` selects.
+/// A namespace need not be created before it is used, so an unknown argument is an ID, with a warning.
 ///
 /// # Errors
 /// See [`select`].
@@ -39,7 +39,8 @@ pub async fn resolve(server: &NodeClient, argument: &str) -> Result<String, Fail
     if canonical_namespace(argument) == PUBLIC {
         return Ok(argument.to_owned());
     }
-    // An ID must work for a caller who cannot list namespaces. The command's own request reports other errors.
+    // An ID must work for a caller who cannot list namespaces.
+    // The command's own request reports other errors.
     let Ok(namespaces) = server.call(&ListNamespaces {}).await else {
         warn(format!("cannot list the namespaces, so {argument:?} is taken as an ID"));
         return Ok(argument.to_owned());
@@ -53,7 +54,8 @@ pub async fn resolve(server: &NodeClient, argument: &str) -> Result<String, Fail
     }
 }
 
-/// Returns [`describe_missing`] if the node lists no namespace `id`. The command's own request reports errors.
+/// Returns [`describe_missing`] if the node lists no namespace `id`.
+/// The command's own request reports errors.
 pub async fn missing(server: &NodeClient, id: &str) -> Option<String> {
     let id = Some(canonical_namespace(id)).filter(|id| *id != PUBLIC)?;
     let all = server.call(&ListNamespaces {}).await.ok()?.data;

@@ -101,7 +101,8 @@ pub fn or_dash(text: String) -> String {
     if text.is_empty() { "-".into() } else { text }
 }
 
-/// Names the node on standard error, once, so that a person notices a forgotten `--server`. Scripts get nothing.
+/// Names the node on standard error, once, so that a person notices a forgotten `--server`.
+/// Scripts get nothing.
 pub(crate) fn announce_server(url: &Uri) {
     static ANNOUNCED: Once = Once::new();
     if io::stderr().is_terminal() {

@@ -241,7 +241,8 @@ impl ServiceClient<'_> {
             let group = self.key.group();
             let namespace = self.key.namespace();
             Failure::failed(format!(
-                "there is no service {name} in group {group} of namespace {namespace}; see `muster service list -n {namespace}`"
+                "there is no service {name} in group {group} of namespace {namespace}; see \
+                 `muster service list -n {namespace}`"
             ))
         })
     }

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Stop signals within this time of the first are one request. A terminal signals the whole process group, and a wrapper
-/// such as `timeout` or a shell script forwards the signal as well.
+/// Stop signals within this time of the first are one request. A terminal signals the whole process group,
+/// and a wrapper such as `timeout` or a shell script forwards the signal as well.
 const SAME_REQUEST_WINDOW: Duration = Duration::from_secs(1);
 
 pub struct Signals {

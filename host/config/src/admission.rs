@@ -1,4 +1,5 @@
-//! Decides whether a caller may make a change. Every write and every dry run asks here, so they cannot differ.
+//! Decides whether a caller may make a change.
+//! Every write and every dry run asks here, so they cannot differ.
 
 use crate::change::{Author, Change, Edit};
 use crate::error::{PublishError, SecretError};
@@ -35,7 +36,8 @@ pub(crate) enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Run {
     Real,
-    /// Also reports the syntax errors that the settings ignore and, with `reveal`, what validators say about secrets.
+    /// Also reports the syntax errors that the settings ignore and, with `reveal`, what validators
+    /// say about secrets.
     Dry {
         reveal: bool,
     },
@@ -56,7 +58,8 @@ pub struct PublishWarnings {
 /// The result of all checks of one edit.
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
-    /// Routes refuse a caller without permission themselves, because each protocol has its own response for that.
+    /// Routes refuse a caller without permission themselves, because each protocol has its own
+    /// response for that.
     pub(crate) may_write: bool,
     /// Why the caller may not make it directly.
     pub(crate) approval: Option<ApprovalRequired>,
@@ -324,7 +327,8 @@ impl ConfigService {
         }
     }
 
-    /// Checks the quotas and the limits of secrets for a content of `bytes`. A new configuration is added to `planned`.
+    /// Checks the quotas and the limits of secrets for a content of `bytes`.
+    /// A new configuration is added to `planned`.
     pub(crate) fn check_capacity(
         &self,
         key: &ConfigKey,

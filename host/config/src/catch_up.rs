@@ -1,9 +1,10 @@
 //! Keeps a member that is behind from moving a listener to older content.
 //!
-//! A client reports only an MD5, which does not tell whether its content is older or newer than this member's. But
-//! that content was committed before the client arrived. So once a read barrier that began after the arrival has
-//! passed, this member has that content or a newer one. The member's fitness cannot replace the barrier: a member
-//! that was frozen, or has a slow disk, is behind for some time before it notices.
+//! A client reports only an MD5, which does not tell whether its content is older or newer than this
+//! member's. But that content was committed before the client arrived. So once a read barrier that began
+//! after the arrival has passed, this member has that content or a newer one. The member's fitness cannot
+//! replace the barrier: a member that was frozen, or has a slow disk, is behind for some time before it
+//! notices.
 
 use muster_raft::Store;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -52,7 +52,8 @@ pub struct Publication {
 #[derive(Clone, Debug)]
 pub(crate) struct Edit {
     pub(crate) key: ConfigKey,
-    /// `Publish`, `Promote`, `Remove` or `Annotate`. A content is plain text, and gets its MD5 when it is committed.
+    /// `Publish`, `Promote`, `Remove` or `Annotate`.
+    /// A content is plain text, and gets its MD5 when it is committed.
     pub(crate) op: ConfigOp,
     /// The versions as the author saw them.
     pub(crate) expected: Vec<ExpectedVersion>,

@@ -24,7 +24,8 @@ pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
     parts.join("; ")
 }
 
-/// Omits the keys in a secret: errors are logged, and in a malformed content a password may be taken for a key.
+/// Omits the keys in a secret: errors are logged, and in a malformed content a password may be taken
+/// for a key.
 fn summarise_refusal(findings: &[ConfigFinding]) -> String {
     let mut findings = findings.to_vec();
     findings.iter_mut().filter(|finding| finding.message == HIDDEN).for_each(|finding| finding.path.clear());
@@ -95,12 +96,14 @@ pub enum PublishError {
     ProposalOutdated,
     /// Another author's proposal is waiting, and a voter allows only one.
     #[error(
-        "another user's proposal for this configuration is waiting: until every member is upgraded, it must end first"
+        "another user's proposal for this configuration is waiting: until every member is upgraded, it must \
+         end first"
     )]
     ProposalExists,
     /// The maximum number of proposals are waiting.
     #[error(
-        "at most {MAX_PROPOSALS} proposals with {} MiB can wait, and half of that from one account: approve or reject some first",
+        "at most {MAX_PROPOSALS} proposals with {} MiB can wait, and half of that from one account: approve \
+         or reject some first",
         MAX_PROPOSAL_BYTES >> 20
     )]
     TooManyProposals,
@@ -135,7 +138,8 @@ pub enum SecretError {
     NoKey,
     /// Other members lack the key.
     #[error(
-        "the key {fingerprint} is missing on {}: give all members the same config.encryption.keys, and send SIGHUP",
+        "the key {fingerprint} is missing on {}: give all members the same config.encryption.keys, and \
+         send SIGHUP",
         members.join(", ")
     )]
     KeyNotShared {
@@ -154,7 +158,8 @@ pub enum SecretError {
     },
     /// A proposal is older than the rule that selects its configuration.
     #[error(
-        "the proposal was stored in plain text, before this became a secret: run `muster config encrypt` first"
+        "the proposal was stored in plain text, before this became a secret: run \
+         `muster config encrypt` first"
     )]
     PlainProposal,
     /// The content exceeds the limit for secrets.

@@ -1,8 +1,8 @@
 //! Request fields that narrow or guard a write.
 //!
-//! Ignoring one of them would turn a beta release, a compare-and-set or a dry run into an unconditional write. They are
-//! therefore read from every part of a request (query, form, headers), and each is either applied or refused. Blank values
-//! mean absent, because SDKs send them with every publish.
+//! Ignoring one of them would turn a beta release, a compare-and-set or a dry run into an unconditional
+//! write. They are therefore read from every part of a request (query, form, headers), and each is either
+//! applied or refused. Blank values mean absent, because SDKs send them with every publish.
 
 use muster_core::config::{BETA, GrayRule};
 use muster_protocols::http::params::BoolSyntax;
@@ -74,7 +74,8 @@ pub(crate) enum GuardError {
     #[error("{0} must be true or false")]
     Boolean(&'static str),
     #[error(
-        "betaIps lists no address: list IP addresses separated by commas, or omit it to publish to all clients"
+        "betaIps lists no address: list IP addresses separated by commas, or omit it to publish to all \
+         clients"
     )]
     NoAddress,
     #[error("grayLabels must be a list such as region=eu,zone=a")]
@@ -91,7 +92,8 @@ pub(crate) enum GuardError {
     Unsupported { field: &'static str, operation: &'static str },
 }
 
-/// The guards of one request. Each kind of write consumes them through one method, which refuses those it cannot apply.
+/// The guards of one request.
+/// Each kind of write consumes them through one method, which refuses those it cannot apply.
 #[derive(Debug)]
 pub(crate) struct WriteGuards<'a>(BTreeMap<GuardField, &'a str>);
 

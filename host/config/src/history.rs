@@ -19,7 +19,8 @@ impl ConfigService {
         Ok(page)
     }
 
-    /// Returns the newest `limit` deletions that pass `filter`, of configurations that have not been created again.
+    /// Returns the newest `limit` deletions that pass `filter`, of configurations that have not
+    /// been created again.
     pub(crate) async fn deletions(
         &self,
         namespace: Option<String>,

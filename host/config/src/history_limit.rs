@@ -1,8 +1,8 @@
 //! Keeps the history within its size limit by trimming the largest namespaces first.
 //!
 //! The node that receives a write checks the size periodically, and proposes the trims that [`HistoryUsage`]
-//! plans. While trims fail, each write carries twice the limit instead, and the oldest records of any namespace
-//! are removed.
+//! plans. While trims fail, each write carries twice the limit instead, and the oldest records of any
+//! namespace are removed.
 
 use muster_core::config::{ConfigCounters, ConfigKey, HistoryTrim, HistoryUsage};
 use muster_core::persist::{Command, Row, RowKey};
@@ -73,7 +73,8 @@ impl HistoryLimit {
             // A transient failure, such as an election, must not cost other namespaces their history.
             let fallback = if outcome.is_ok() { u64::MAX } else { limit.max_bytes.saturating_mul(2) };
             if let (u64::MAX, Err(error)) = (limit.fallback.swap(fallback, Relaxed), outcome) {
-                tracing::warn!(%error, "cannot trim the history by namespace; its oldest records may be removed instead");
+                tracing::warn!(%error, "cannot trim the history by namespace; its oldest records may be \
+                    removed instead");
             }
         });
         if let Err(error) = task.await {

@@ -286,8 +286,8 @@ impl ConfigIndex {
         visible_md5(config.as_deref(), reader).map(|md5| md5.to_string()).unwrap_or_default()
     }
 
-    /// Returns whether `reader`, whose content has `md5`, should read `key` again. It should not while the read
-    /// would fail for lack of a key.
+    /// Returns whether `reader`, whose content has `md5`, should read `key` again.
+    /// It should not while the read would fail for lack of a key.
     pub(crate) fn is_outdated(&self, key: &ConfigKey, reader: ConfigReader<'_>, md5: &str) -> bool {
         let config = self.get(key);
         let current = visible_md5(config.as_deref(), reader).map(|md5| md5.to_string());
@@ -358,7 +358,8 @@ impl ConfigIndex {
         }))
     }
 
-    /// Returns how many configurations with a formal version `namespace` has, and those at the positions `range`, oldest first.
+    /// Returns how many configurations with a formal version `namespace` has, and those at the positions
+    /// `range`, oldest first.
     pub(crate) fn list(
         &self,
         namespace: &str,
@@ -369,8 +370,8 @@ impl ConfigIndex {
         (listing.len(), matching.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
-    /// Returns the configurations of `namespace` that have a formal version and whose key matches, oldest first. Writes
-    /// wait meanwhile, so `predicate` must be cheap.
+    /// Returns the configurations of `namespace` that have a formal version and whose key matches, oldest
+    /// first. Writes wait meanwhile, so `predicate` must be cheap.
     pub(crate) fn list_matching(
         &self,
         namespace: &str,
@@ -381,7 +382,8 @@ impl ConfigIndex {
         matching.map(|((_, key), config)| (key.clone(), config.clone())).collect()
     }
 
-    /// Returns the configurations whose key matches, including those that have only gray versions, in no order.
+    /// Returns the configurations whose key matches, including those that have only gray versions,
+    /// in no order.
     pub(crate) fn find_all(&self, predicate: impl Fn(&ConfigKey) -> bool) -> Vec<(ConfigKey, Arc<Config>)> {
         let matching = self.configs.iter().filter(|entry| predicate(entry.key()));
         matching.map(|entry| (entry.key().clone(), entry.value().clone())).collect()

@@ -25,7 +25,8 @@ pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -
     store.verify(keys, Box::new(check)).await
 }
 
-/// Checks the content of history record `number` against its MD5. A record may have been stored without its content.
+/// Checks the content of history record `number` against its MD5. A record may have been stored
+/// without its content.
 ///
 /// The rows are read atomically, because encrypting a record changes both.
 pub(crate) async fn verify_history(store: &Store, key: &ConfigKey, number: u64) -> Result<(), GetError> {

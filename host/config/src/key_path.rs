@@ -1,12 +1,14 @@
 //! Finds a dotted key path, such as `spring.redis.host`, in nested YAML and JSON.
 //!
-//! The format is told from the content, because many configurations have no type or the wrong one. Lists add nothing
-//! to a path. Time and memory are linear in the content, and the search ends at the first syntax error.
+//! The format is told from the content, because many configurations have no type or the wrong one. Lists add
+//! nothing to a path. Time and memory are linear in the content, and the search ends at the first syntax
+//! error.
 
 use saphyr_parser::{Event, Parser};
 use std::cell::Cell;
 
-/// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers every token.
+/// Maximum number of characters that the YAML parser may read between two events.
+/// In brackets it buffers every token.
 const MAX_LOOKAHEAD: usize = 256 << 10;
 /// Deeper content is not searched.
 const MAX_DEPTH: usize = 1_000;

@@ -1,7 +1,8 @@
 //! The keys of this node, and the encryption of secrets with AES-256-GCM.
 //!
-//! A content and its digest are each stored as the Base64 of a random nonce, the cipher text and the tag. The name of
-//! the configuration is associated data, so a content cannot be moved to a name that more users may read.
+//! A content and its digest are each stored as the Base64 of a random nonce, the cipher text and the tag. The
+//! name of the configuration is associated data, so a content cannot be moved to a name that more users may
+//! read.
 
 use crate::md5_of;
 use base64::Engine;

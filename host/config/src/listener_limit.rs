@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "too many configuration listeners from this address: the limit is {0}. Remove listeners, or raise config.max-listeners-per-client"
+    "too many configuration listeners from this address: the limit is {0}. Remove listeners, or raise \
+     config.max-listeners-per-client"
 )]
 pub(crate) struct TooManyListeners(usize);
 

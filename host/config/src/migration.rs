@@ -111,8 +111,8 @@ impl ConfigService {
                     self.rules().approval.resolve(key).filter(|rule| !rule.may_publish(caller))
             {
                 let reason = format!(
-                    "its changes need approval by the role {}: import with an account that [[config.approval]] exempts, or \
-                     propose them in Muster while it is writable",
+                    "its changes need approval by the role {}: import with an account that \
+                     [[config.approval]] exempts, or propose them in Muster while it is writable",
                     rule.approvers
                 );
                 *result = ImportResult::refused("approval-required", reason);

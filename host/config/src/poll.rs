@@ -111,8 +111,8 @@ impl ConfigIndex {
 }
 
 impl ConfigService {
-    /// Returns the indices of the entries of `watched` that the client should read again. A member that may be
-    /// behind the client reports them only to a new client, which has no content at all.
+    /// Returns the indices of the entries of `watched` that the client should read again.
+    /// A member that may be behind the client reports them only to a new client, which has no content at all.
     pub(crate) async fn changes(
         &self,
         arrival: Arrival,

@@ -86,8 +86,8 @@ impl ConfigService {
         self.decide(proposal, ProposalOutcome::Aborted, author, reason).await
     }
 
-    /// Returns the change that `proposal` stores. A content that cannot be read is empty, and the first reason is
-    /// returned too.
+    /// Returns the change that `proposal` stores.
+    /// A content that cannot be read is empty, and the first reason is returned too.
     pub(crate) async fn proposed_change(&self, proposal: &ProposedChange) -> (Change, Option<PublishError>) {
         let mut edits = Vec::new();
         let mut unreadable = None;

@@ -1,4 +1,5 @@
-//! Encrypts the history and the proposals of secrets, and hides the MD5s of their plain texts in the audit log.
+//! Encrypts the history and the proposals of secrets, and hides the MD5s of their plain texts in
+//! the audit log.
 
 use crate::error::{PublishError, ReadError, SecretError};
 use crate::keyring::{EncryptionKey, SealedContent};
@@ -10,7 +11,8 @@ use muster_core::persist::{Command, MAX_INLINE, Reseal, SealedText};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Maximum number of records of each log, of bytes in the history, and of proposed texts that one request rewrites.
+/// Maximum number of records of each log, of bytes in the history, and of proposed texts that
+/// one request rewrites.
 const MAX_RECORDS: usize = 1_000;
 const MAX_BYTES: u64 = 16 << 20;
 const MAX_PROPOSED_TEXTS: usize = 64;
@@ -102,7 +104,8 @@ impl ConfigService {
         Ok(SecretHistory { sealed, records, proposed })
     }
 
-    /// Returns how many audit log entries have the MD5 of a secret's plain text, and the first of them without it.
+    /// Returns how many audit log entries have the MD5 of a secret's plain text, and the first of
+    /// them without it.
     pub(crate) async fn plain_digests(
         &self,
         history: &SecretHistory,
@@ -125,7 +128,8 @@ impl ConfigService {
         }
     }
 
-    /// Rewrites some of the records that need it. The versions must be encrypted first, since that adds records.
+    /// Rewrites some of the records that need it.
+    /// The versions must be encrypted first, since that adds records.
     pub(crate) async fn reseal_records(
         &self,
         cipher: &EncryptionKey,

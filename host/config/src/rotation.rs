@@ -128,7 +128,8 @@ impl ConfigService {
         Ok(unmatched.map_err(|_| ReadError::Busy)?.into_iter().map(view).collect())
     }
 
-    /// Encrypts some of the versions and records that are in plain text or under another key with the first key.
+    /// Encrypts some of the versions and records that are in plain text or under another key with
+    /// the first key.
     pub(crate) async fn encrypt_outdated(&self, author: &Author) -> Result<EncryptionProgress, PublishError> {
         let cipher = self.index.keyring().keys.first().cloned().ok_or(SecretError::NoKey)?;
         let key = cipher.fingerprint().to_owned();
@@ -184,7 +185,8 @@ impl ConfigService {
         Ok(progress)
     }
 
-    /// Publishes a version again as it is. Nothing changes for clients, so rules, checks and quotas do not apply.
+    /// Publishes a version again as it is.
+    /// Nothing changes for clients, so rules, checks and quotas do not apply.
     async fn reencrypt(&self, key: &ConfigKey, gray: &str, author: Author) -> Result<(), PublishError> {
         let found = self.version(key, gray).await?.ok_or(PublishError::VersionConflict)?;
         let rule = found.rule().cloned();

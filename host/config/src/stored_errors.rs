@@ -1,7 +1,8 @@
 //! Decides which errors of a new content the stored content has too, so that they need not block a publish.
 //!
-//! A validator's path and message do not prove that: a message may be cut, and several profiles share a path. So the value
-//! at the error's place is compared as well. Each stored error accounts for one new error at most.
+//! A validator's path and message do not prove that: a message may be cut, and several profiles share a path.
+//! So the value at the error's place is compared as well. Each stored error accounts for one new error at
+//! most.
 
 use crate::{ConfigService, offload_if, syntax};
 use muster_core::config::{ValidatorFinding, ValidatorInput};
@@ -57,7 +58,8 @@ fn match_errors(new: &Checked, stored: &Checked) -> Option<Vec<bool>> {
     Some(is_stored)
 }
 
-/// The content of the profiles at the place of a finding: digests of the value, and of the list item around it.
+/// The content of the profiles at the place of a finding: digests of the value, and of the list
+/// item around it.
 #[derive(Default)]
 struct Place {
     /// The first profile in which the place is on the finding's line.
@@ -66,7 +68,8 @@ struct Place {
     items: BTreeSet<Option<u64>>,
 }
 
-/// Returns two hashes for each error: one with its path, and one with its list item in the place of the indices.
+/// Returns two hashes for each error: one with its path, and one with its list item in the place
+/// of the indices.
 fn fingerprints((input, findings): &Checked, hasher: &RandomState) -> Option<Vec<Option<[u64; 2]>>> {
     let mut places: Vec<_> = findings.iter().map(|_| Place::default()).collect();
     if let Some(format) = Format::of(input.key.data_id(), input.format.as_str()) {

@@ -78,7 +78,8 @@ impl Validation {
 pub(crate) struct ValidationContext<'a> {
     /// The edits of the change that replace or delete the rules of a validator.
     pub(crate) rules: HashMap<&'a ConfigKey, &'a ConfigOp>,
-    /// A caller who must be allowed to write the configuration or to read the rules, which findings may quote.
+    /// A caller who must be allowed to write the configuration or to read the rules, which
+    /// findings may quote.
     pub(crate) caller: Option<&'a Principal>,
     /// A caller who may read the configuration, and asks for the messages about secrets.
     pub(crate) reveal_to: Option<&'a Principal>,
@@ -129,7 +130,8 @@ fn failure_finding(binding: &ValidatorBinding, key: &ConfigKey, reason: &str) ->
     let mut message = format!("cannot validate: {reason}");
     if binding.mode == ValidatorMode::Refuse && binding.covers(key) {
         message += &format!(
-            ". An operator can suspend the validator with `muster plugin quarantine {}`, or remove its [[validator]]",
+            ". An operator can suspend the validator with `muster plugin quarantine {}`, or remove its \
+             [[validator]]",
             binding.plugin
         );
     }
@@ -156,7 +158,8 @@ impl ConfigService {
         self.validator_bindings().iter().any(|binding| binding.has_rules_in(key))
     }
 
-    /// Runs every binding that concerns `key`. Also warns of a `cipher-` name whose content would not be encrypted.
+    /// Runs every binding that concerns `key`.
+    /// Also warns of a `cipher-` name whose content would not be encrypted.
     ///
     /// # Errors
     /// Fails if this member cannot read the input of a validator that may refuse the content.
@@ -230,7 +233,8 @@ impl ConfigService {
         Ok(validation)
     }
 
-    /// Returns a warning if the missing rules of `key` have a history. Rules that never existed are no mistake.
+    /// Returns a warning if the missing rules of `key` have a history.
+    /// Rules that never existed are no mistake.
     async fn warn_of_deleted_rules(
         &self,
         binding: &ValidatorBinding,
@@ -290,7 +294,8 @@ impl ConfigService {
         Ok(findings)
     }
 
-    /// Returns the call that would publish the stored content again. Without readable content, it has no `previous`.
+    /// Returns the call that would publish the stored content again.
+    /// Without readable content, it has no `previous`.
     async fn stored_input(
         &self,
         binding: &ValidatorBinding,
@@ -350,8 +355,8 @@ impl ConfigService {
         self.is_current_secret(key) || self.validator_bindings().iter().any(is_secret)
     }
 
-    /// Returns calls of `plugin` for the most recently changed configurations that it checks. Secrets are left
-    /// out, since the results of these calls are reported and logged.
+    /// Returns calls of `plugin` for the most recently changed configurations that it checks.
+    /// Secrets are left out, since the results of these calls are reported and logged.
     pub async fn validator_samples(&self, plugin: &str) -> Vec<ValidatorInput> {
         let bindings = self.validator_bindings();
         let bindings: Vec<_> = bindings.iter().filter(|binding| binding.plugin == plugin).collect();

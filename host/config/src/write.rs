@@ -67,7 +67,8 @@ impl ConfigService {
         Ok(warnings)
     }
 
-    /// Commits a change atomically. A single edit uses a command of its own, which can also delete on a full disk.
+    /// Commits a change atomically.
+    /// A single edit uses a command of its own, which can also delete on a full disk.
     pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
         let _reservations = self.reserve_quota(&admitted)?;
         let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
@@ -138,7 +139,8 @@ impl ConfigService {
                 outcome => break check_outcome(outcome, false)?,
             }
         }
-        tracing::warn!(key = %purge.key, "the disk is full: a configuration was deleted together with its history");
+        tracing::warn!(key = %purge.key, "the disk is full: a configuration was deleted together with its \
+            history");
         Ok(())
     }
 

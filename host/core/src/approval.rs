@@ -43,14 +43,14 @@ impl ApprovalRule {
 pub enum ApprovalRequired {
     /// A publish, with the role of the approvers.
     #[error(
-        "changes of {0} need approval by the role {1}. Propose the change in the console or with `muster config set \
-         --propose`, or use an account that [[config.approval]] exempts"
+        "changes of {0} need approval by the role {1}. Propose the change in the console or with \
+         `muster config set --propose`, or use an account that [[config.approval]] exempts"
     )]
     Publish(ConfigKey, String),
     /// A deletion, with the role of the approvers.
     #[error(
-        "deleting {0} needs approval by the role {1}. Propose it in the console or with `muster config delete \
-         --propose`, or use an account that [[config.approval]] exempts"
+        "deleting {0} needs approval by the role {1}. Propose it in the console or with \
+         `muster config delete --propose`, or use an account that [[config.approval]] exempts"
     )]
     Delete(ConfigKey, String),
 }
@@ -117,8 +117,8 @@ impl ApprovalRules {
         refusing.map_or(Ok(()), |rule| Err(ApprovalRequired::Delete(key.clone(), rule.approvers.clone())))
     }
 
-    /// Checks that `caller` may approve `proposal`: as an approver of every rule that covers an edit. Without any, it is
-    /// a draft, which any writer may publish.
+    /// Checks that `caller` may approve `proposal`: as an approver of every rule that covers an edit.
+    /// Without any, it is a draft, which any writer may publish.
     ///
     /// # Errors
     /// See [`ApprovalDenied`].

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximum number of bindings, including removed ones that can be restored. Each registration is compared with all.
+/// Maximum number of bindings, including removed ones that can be restored.
+/// Each registration is compared with all.
 pub const MAX_CHECK_BINDINGS: usize = 256;
 /// The name that matches everything.
 pub const ANY: &str = "*";
@@ -62,7 +63,8 @@ impl std::str::FromStr for InstanceKinds {
     }
 }
 
-/// The instances that a binding covers, which also identify it. In names and metadata values, `*` is a wildcard.
+/// The instances that a binding covers, which also identify it.
+/// In names and metadata values, `*` is a wildcard.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BindingScope {
@@ -97,7 +99,8 @@ pub enum InvalidScope {
     Name(&'static str),
     /// Too many or too long conditions.
     #[error(
-        "match: must have at most {MAX_CONDITIONS} keys; keys and values must have 1 to {MAX_NAME_BYTES} bytes"
+        "match: must have at most {MAX_CONDITIONS} keys; keys and values must have 1 to \
+         {MAX_NAME_BYTES} bytes"
     )]
     Conditions,
 }

@@ -1,12 +1,13 @@
-//! Intervals and thresholds that a service cluster's metadata sets. They take precedence over the rules of the settings.
+//! Intervals and thresholds that a service cluster's metadata sets.
+//! They take precedence over the rules of the settings.
 
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::instance::Metadata;
 use crate::time::Millis;
 use std::ops::RangeInclusive;
 
-/// A metadata key and its allowed values. The ranges are narrower than those of the settings, because everybody who may
-/// write a service can set them.
+/// A metadata key and its allowed values. The ranges are narrower than those of the settings, because
+/// everybody who may write a service can set them.
 pub type Key = (&'static str, RangeInclusive<u32>);
 
 /// Time between probes, in milliseconds.

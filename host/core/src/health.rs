@@ -195,8 +195,9 @@ impl CheckRules {
             .unwrap_or_default()
     }
 
-    /// Returns the checks of `cluster` in order of precedence: the `stored` one, else the most specific binding or rule,
-    /// else the default. An instance has the first that selects it, and the last selects all.
+    /// Returns the checks of `cluster` in order of precedence: the `stored` one, else the most specific
+    /// binding or rule, else the default. An instance has the first that selects it, and the last selects
+    /// all.
     pub(crate) fn candidates(
         &self,
         service: &ServiceKey,
@@ -392,9 +393,9 @@ impl VerdictCounts {
     }
 }
 
-/// Returns the health that wins a majority among a local failure and the verdicts of the members that responded,
-/// ignoring inconclusive ones. A tie changes nothing. Neither does a failure that no member responded to, since this
-/// one may be cut off.
+/// Returns the health that wins a majority among a local failure and the verdicts of the members that
+/// responded, ignoring inconclusive ones. A tie changes nothing. Neither does a failure that no member
+/// responded to, since this one may be cut off.
 pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     let count = |kinds: &[Outcome]| others.iter().filter(|outcome| kinds.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
@@ -402,7 +403,8 @@ pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     (!others.is_empty() && passed != failed).then_some(passed > failed)
 }
 
-/// Returns whether the verdicts of `others` confirm a local failure, whatever `outstanding` further members respond.
+/// Returns whether the verdicts of `others` confirm a local failure, whatever `outstanding`
+/// further members respond.
 pub fn is_failure_certain(others: &[Outcome], outstanding: usize) -> bool {
     let failed = 1 + others.iter().filter(|outcome| outcome.is_failure()).count();
     let passed = others.iter().filter(|outcome| outcome.is_pass()).count();

@@ -15,7 +15,8 @@ use std::sync::{Arc, LazyLock};
 pub const PUBLIC: &str = "public";
 /// The group used when a request names none. Source: Nacos `Constants.DEFAULT_GROUP`.
 pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";
-/// The cluster an instance belongs to when it names none. Source: Nacos `UtilsAndCommons.DEFAULT_CLUSTER_NAME`.
+/// The cluster an instance belongs to when it names none.
+/// Source: Nacos `UtilsAndCommons.DEFAULT_CLUSTER_NAME`.
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 /// Between group and name in a grouped service name. Source: Nacos `Constants.SERVICE_INFO_SPLITER`.
 pub const GROUP_SEPARATOR: &str = "@@";

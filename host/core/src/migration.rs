@@ -1,8 +1,8 @@
 //! A migration: the period in which a link keeps this cluster and a Nacos in step.
 //!
-//! The link is a process outside of the cluster. What must survive its restart is stored here: its lease, the side on
-//! which configurations may be written, and for each configuration the *base*, the MD5 that both sides last had.
-//! The bases of all other items are texts that only the link interprets.
+//! The link is a process outside of the cluster. What must survive its restart is stored here: its lease, the
+//! side on which configurations may be written, and for each configuration the *base*, the MD5 that both
+//! sides last had. The bases of all other items are texts that only the link interprets.
 
 use crate::config::{ConfigKey, ConfigType, Md5};
 use crate::time::Millis;
@@ -63,7 +63,8 @@ pub struct Migration {
     pub refusal: Option<String>,
     /// The link that has the lease; null after it has stopped in order.
     pub holder: Option<String>,
-    /// Counts acquisitions and renewals, so that a successor can tell without a clock that the holder has stopped.
+    /// Counts acquisitions and renewals, so that a successor can tell without a clock that the
+    /// holder has stopped.
     pub renewals: u64,
     /// Time of the last report, since the Unix epoch.
     #[schemars(with = "u64")]
@@ -144,7 +145,8 @@ pub enum MigrationChange {
     Record { holder: String, bases: Vec<KeyedMd5> },
     /// Completes the switch to `side`, or refuses it.
     Settle { holder: String, side: MigrationSide, refusal: Option<String> },
-    /// Asks the link to make `side` writable, or does so at once if `force` is set. Naming the writable side cancels.
+    /// Asks the link to make `side` writable, or does so at once if `force` is set.
+    /// Naming the writable side cancels.
     Switch { side: MigrationSide, force: bool },
     /// Lets the link overwrite these contents of the side that follows.
     Overwrite { conflicts: Vec<KeyedMd5> },

@@ -1,7 +1,7 @@
 //! The setting `compat.relaxed-names`: accepts the names and the metadata of Nacos 2.2.
 //!
-//! It governs writes. Reads, listeners and deletions always use [`NameRules::Relaxed`], so that stored data stay
-//! usable when it is turned off.
+//! It governs writes. Reads, listeners and deletions always use [`NameRules::Relaxed`], so that stored data
+//! stay usable when it is turned off.
 
 use crate::instance::Metadata;
 use crate::validate::{self, InvalidParam, RELAXED_METADATA_LEN};

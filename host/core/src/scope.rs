@@ -91,8 +91,8 @@ impl Scope {
         self.covers_service(key) && self.cluster.matches(cluster)
     }
 
-    /// Ranks the scopes of services: cluster over service over group over namespace over global; then exact names
-    /// over patterns, and longer patterns over shorter ones.
+    /// Ranks the scopes of services: cluster over service over group over namespace over global; then exact
+    /// names over patterns, and longer patterns over shorter ones.
     pub fn specificity(&self) -> ([bool; 4], [usize; 4]) {
         let parts = [&self.cluster, &self.service, &self.group, &self.namespace];
         (parts.map(Names::is_set), parts.map(Names::precision))

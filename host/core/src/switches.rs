@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 /// Name of the switch record. Source: Nacos `UtilsAndCommons.SWITCH_DOMAIN_NAME`.
 pub const SWITCH_DOMAIN: &str = "00-00---000-NACOS_SWITCH_DOMAIN-000---00-00";
 
-/// The bounds of the adaptive interval between checks, in milliseconds. Source: Nacos `SwitchDomain.HealthParams`.
+/// The bounds of the adaptive interval between checks, in milliseconds.
+/// Source: Nacos `SwitchDomain.HealthParams`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct HealthParams {
     /// Longest interval, ms.

@@ -29,7 +29,9 @@ impl Default for TargetAllowList {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this node may not dial {address} for health checks: {}",
-    if *excluded { "the setting health.targets excludes it" } else { "the setting health.targets does not name it" }
+    if *excluded { "the setting health.targets excludes it" } else {
+        "the setting health.targets does not name it"
+    }
 )]
 pub struct TargetDenied {
     /// The address.
@@ -149,8 +151,8 @@ pub enum InvalidTargetRule {
     HostBitsSet(String, TargetRule),
     /// Not a keyword, address or network.
     #[error(
-        "{0:?} is none of \"any\", \"private\", \"loopback\", \"link-local\", an address such as \"10.1.2.3\" and a network such \
-         as \"10.1.0.0/16\""
+        "{0:?} is none of \"any\", \"private\", \"loopback\", \"link-local\", an address such as \
+         \"10.1.2.3\" and a network such as \"10.1.0.0/16\""
     )]
     Unknown(String),
 }

@@ -1,6 +1,7 @@
 //! Derives from the members' reports when a service begins and ceases to have instances without verdicts.
 //!
-//! Only the member that probes an instance knows that, whereas any member may be the one that delivers events.
+//! Only the member that probes an instance knows that, whereas any member may be the one
+//! that delivers events.
 
 use crate::cluster::NodeId;
 use crate::ids::ServiceKey;
@@ -42,13 +43,14 @@ impl UncheckedTracker {
         &self.0
     }
 
-    /// Applies the reports of the members that responded. Returns the services that have become unchecked, and those that
-    /// no longer are.
+    /// Applies the reports of the members that responded.
+    /// Returns the services that have become unchecked, and those that no longer are.
     pub fn observe(
         &mut self,
         reports: &[(NodeId, UncheckedReport)],
     ) -> (Vec<UncheckedService>, Vec<ServiceKey>) {
-        // While a member is silent or the members disagree about their shares, some instances are in no report.
+        // While a member is silent or the members disagree about their shares, some instances are
+        // in no report.
         let is_complete = |members: &BTreeSet<NodeId>| {
             members
                 .iter()

@@ -90,7 +90,11 @@ impl HostCache {
                         Ok(addresses) => Some(addresses),
                         Err(ResolveError::Missing(_)) => Some([].into()),
                         Err(ResolveError::Unknown(error)) => {
-                            tracing::debug!(host = name, error, "failed to resolve the host name of an instance");
+                            tracing::debug!(
+                                host = name,
+                                error,
+                                "failed to resolve the host name of an instance"
+                            );
                             None
                         }
                     };

@@ -89,7 +89,8 @@ async fn serve_udp(socket: &UdpSocket, responder: &DnsResponder) {
             Some(finished) = waiting.next() => finished,
             received = socket.recv_from(&mut query) => match received {
                 Ok((size, client)) => {
-                    match responder.respond(&query[..size], Transport::Udp, waiting.len() < MAX_WAITING_QUERIES) {
+                    let may_wait = waiting.len() < MAX_WAITING_QUERIES;
+                    match responder.respond(&query[..size], Transport::Udp, may_wait) {
                         Ok(response) => (response, client),
                         Err(lookups) => {
                             let query = query[..size].to_vec();
@@ -130,7 +131,9 @@ async fn serve_tcp(listener: &TcpListener, responder: &DnsResponder, settings: &
                     }
                     let evicted = by_age.entry(id).or_default().clone();
                     connections.push(async move {
-                        evicted.run_until_cancelled(serve_connection(stream, responder, settings.idle_timeout)).await;
+                        evicted.run_until_cancelled(
+                            serve_connection(stream, responder, settings.idle_timeout)
+                        ).await;
                         id
                     });
                 }

@@ -12,8 +12,8 @@ use std::sync::{Arc, OnceLock};
 
 /// The events and the health history of this node. Cheap to clone.
 ///
-/// The bus ignores everything until it is opened, which hides the rows that are loaded at startup. Until it is
-/// live, events reach only streams: a member that catches up must not report old changes to hooks.
+/// The bus ignores everything until it is opened, which hides the rows that are loaded at startup. Until it
+/// is live, events reach only streams: a member that catches up must not report old changes to hooks.
 #[derive(Clone, Debug)]
 pub struct Events(Arc<Bus>);
 

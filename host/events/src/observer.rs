@@ -77,8 +77,8 @@ impl StoppedObserver {
     }
 }
 
-/// Opens the bus and starts the task. The current state causes no events. `tasks` must end before the node closes
-/// its clients' connections.
+/// Opens the bus and starts the task. The current state causes no events.
+/// `tasks` must end before the node closes its clients' connections.
 pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedObserver {
     let is_current = sources.has_current_data().await;
     // Start collecting first, so that no change is missed.

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 impl Events {
     /// Returns the events for `changes`, and stores the reasons of their health transitions. `stored` and
-    /// `stored_proposal` return the rows as they were before. Publish the events once readers see the changes.
+    /// `stored_proposal` return the rows as they were before.
+    /// Publish the events once readers see the changes.
     pub fn prepare(
         &self,
         changes: &[RowChange],

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 /// The services that events are derived from.
 pub trait ObservedServices: Send + Sync {
-    /// Waits until the registry has processed the changes committed so far. Returns `false` if it has stopped.
+    /// Waits until the registry has processed the changes committed so far.
+    /// Returns `false` if it has stopped.
     fn sync(&self) -> BoxFuture<'_, bool>;
 
     /// Returns the current snapshot of a service.

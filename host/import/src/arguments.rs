@@ -29,8 +29,8 @@ pub(super) enum ConflictPolicy {
 #[derive(Debug, clap::Args)]
 #[allow(missing_docs, reason = "clap would show it as the description of the command")]
 pub struct ImportArgs {
-    /// URL of a running Nacos, such as http://nacos-1:8848, or the path of an SQL dump of its database. Separate the
-    /// URLs of several servers of one cluster with commas
+    /// URL of a running Nacos, such as http://nacos-1:8848, or the path of an SQL dump of its database.
+    /// Separate the URLs of several servers of one cluster with commas
     #[arg(value_name = "SOURCE")]
     pub(super) source: String,
     /// Write the plan, and verify every MD5
@@ -39,17 +39,19 @@ pub struct ImportArgs {
     /// Apply, then keep copying changes and ephemeral instances until stopped
     #[arg(long)]
     pub(super) follow: bool,
-    /// With --follow, also write to Nacos: Muster's ephemeral instances, and its configurations while Muster is the
-    /// writable side. Alone, add that to the plan
+    /// With --follow, also write to Nacos: Muster's ephemeral instances, and its configurations while Muster
+    /// is the writable side. Alone, add that to the plan
     #[arg(long, conflicts_with = "verify")]
     pub(super) two_way: bool,
     /// With --two-way, also copy Muster's secrets to Nacos, which stores them in plain text
     #[arg(long, requires = "two_way")]
     pub(super) copy_secrets: bool,
-    /// Side on which configurations are writable when --two-way begins a migration; a restart keeps the current one
+    /// Side on which configurations are writable when --two-way begins a migration; a restart keeps
+    /// the current one
     #[arg(long, value_enum, value_name = "SIDE", default_value = "nacos", requires = "two_way")]
     pub(super) writable: Side,
-    /// Compare what clients get from the source and from Muster, instead of printing the plan or after --apply
+    /// Compare what clients get from the source and from Muster, instead of printing the plan
+    /// or after --apply
     #[arg(long, conflicts_with = "follow")]
     pub(super) verify: bool,
     /// List the providers and gRPC connections that Nacos still has, instead of printing the plan
@@ -129,7 +131,8 @@ pub(super) fn split_urls(source: &str) -> impl Iterator<Item = &str> {
 }
 
 impl ImportArgs {
-    /// Returns a client without credentials for each URL of the source. Rejects options for the other kind of source.
+    /// Returns a client without credentials for each URL of the source.
+    /// Rejects options for the other kind of source.
     pub(super) fn source_clients(&self) -> Result<Vec<NodeClient>, Failure> {
         if self.two_way && self.apply && !self.follow {
             return Err(Failure::usage("--two-way writes only with --follow"));

@@ -1,8 +1,8 @@
 //! The bases of the items other than configurations, in the form in which the cluster stores them.
 //!
-//! A base is what Nacos had when the link last handled the item. So an item that has one, but is missing on Muster, was
-//! removed there. That of a namespace, user, role or permission is its mere presence: the node itself knows whether an
-//! import wrote a password, and whether a client has registered an instance.
+//! A base is what Nacos had when the link last handled the item. So an item that has one, but is missing on
+//! Muster, was removed there. That of a namespace, user, role or permission is its mere presence: the node
+//! itself knows whether an import wrote a password, and whether a client has registered an instance.
 
 use super::entry::{EntryId, Seen};
 use super::lease::Lease;
@@ -16,12 +16,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ACCOUNTS: &str = "account ";
 const SERVICES: &str = "service ";
-/// Ends the name of the base that says that all others of its kind are stored. It sorts last, so it is written last.
+/// Ends the name of the base that says that all others of its kind are stored.
+/// It sorts last, so it is written last.
 const COMPLETE: &str = "~";
 
 pub(super) type ServiceBases = BTreeMap<ServiceName, DurableService>;
 
-/// The state from which `--follow` starts. With `None`, the bases are not known, so what differs is only listed.
+/// The state from which `--follow` starts.
+/// With `None`, the bases are not known, so what differs is only listed.
 pub(super) struct Baseline {
     pub versions: BTreeMap<EntryId, Seen>,
     /// Includes the namespaces.
@@ -29,8 +31,8 @@ pub(super) struct Baseline {
     pub services: Option<ServiceBases>,
 }
 
-/// Returns whether both sides have the user `id`, with different passwords. It is not copied, but needs a base, or its
-/// removal on Muster would let Nacos's user in.
+/// Returns whether both sides have the user `id`, with different passwords.
+/// It is not copied, but needs a base, or its removal on Muster would let Nacos's user in.
 pub(super) fn is_existing_user(id: &EntryId, result: &ImportResult) -> bool {
     matches!(id, EntryId::User(_)) && result.status == ImportStatus::Conflicting
 }

@@ -33,7 +33,8 @@ async fn omit_imported(
     Ok(())
 }
 
-/// Prints the providers of the source, and the connections of each of its servers. Fails if one cannot be read.
+/// Prints the providers of the source, and the connections of each of its servers.
+/// Fails if one cannot be read.
 pub(super) async fn list(arguments: &ImportArgs) -> Result<(), Failure> {
     let options = arguments.server_options()?;
     let source = Source::Server(Server::connect(options.clone()).await?);

@@ -150,7 +150,8 @@ fn print_end(arguments: &ImportArgs) {
     });
 }
 
-/// Switches are not copied, because they apply to all of Muster. This one decides which instances clients get.
+/// Switches are not copied, because they apply to all of Muster.
+/// This one decides which instances clients get.
 async fn compare_switches(source: &Server, target: &NodeClient, report: &mut Report) -> Result<(), Failure> {
     if !source.has_naming() {
         return Ok(());
@@ -170,8 +171,8 @@ fn check_conflicts(arguments: &ImportArgs, plan: &Plan<'_>) -> Result<(), Failur
     let conflicts = plan.report.conflicts.len();
     if conflicts > 0 && arguments.on_conflict == ConflictPolicy::Abort {
         return Err(Failure::Failed(format!(
-            "nothing was written, because of conflicts: {conflicts}. Pass --on-conflict skip to keep what Muster \
-             has, or --on-conflict overwrite to replace it"
+            "nothing was written, because of conflicts: {conflicts}. Pass --on-conflict skip to keep what \
+             Muster has, or --on-conflict overwrite to replace it"
         )));
     }
     Ok(())
@@ -213,7 +214,8 @@ fn print_outcome(
             format!("written: {}; MD5s verified: {}{mismatches}{left_out}", plan.written, plan.verified)
         } else {
             format!(
-                "to write: {writes}; conflicts: {conflicts}{left_out}. This is only the plan: --apply writes it"
+                "to write: {writes}; conflicts: {conflicts}{left_out}. This is only the plan: --apply \
+                 writes it"
             )
         });
         if let Some(verification) = verification {

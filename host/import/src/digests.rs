@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The selected configurations of the source.
 pub(super) type Listing = BTreeMap<ConfigKey, Digest>;
 
-/// Lists the source. It may not reveal namespaces that were never created, so those of `target` are searched too.
+/// Lists the source.
+/// It may not reveal namespaces that were never created, so those of `target` are searched too.
 pub(super) async fn list_source(
     source: &Server,
     selection: &Selection,
@@ -94,13 +95,19 @@ pub(super) async fn plan(
     }
     let writable = link.writable;
     let has_first_copy = link.has_first_copy();
-    report.notes.push(match writable {
-        MigrationSide::Nacos => {
-            "configurations are writable in Nacos, and Muster refuses changes. Only Dubbo's metadata is published in \
-             Nacos, until `muster migration switch muster`"
+    report.notes.push(
+        match writable {
+            MigrationSide::Nacos => {
+                "configurations are writable in Nacos, and Muster refuses changes. Only Dubbo's metadata is \
+             published in Nacos, until `muster migration switch muster`"
+            }
+            MigrationSide::Muster => {
+                "configurations are writable in Muster, and every change is published or \
+            deleted in Nacos"
+            }
         }
-        MigrationSide::Muster => "configurations are writable in Muster, and every change is published or deleted in Nacos",
-    }.into());
+        .into(),
+    );
     let mut target = TargetDigests::default();
     target.refresh(server, selection).await?;
     let listing = list_source(source, selection, &target).await?;

@@ -128,7 +128,8 @@ impl<'a> Lease<'a> {
         })
     }
 
-    /// Runs `work` for as long as the lease can be kept, and then releases it. Returns `None` if the migration ends.
+    /// Runs `work` for as long as the lease can be kept, and then releases it.
+    /// Returns `None` if the migration ends.
     pub(super) async fn hold<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
@@ -142,7 +143,8 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// Renews the lease until the migration ends, or fails when another link has taken it or the credential is refused.
+    /// Renews the lease until the migration ends, or fails when another link has taken it or the
+    /// credential is refused.
     async fn keep(&self) -> Result<(), Failure> {
         loop {
             sleep(RENEWAL_PAUSE).await;
@@ -183,7 +185,8 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// Returns whether the report has an error. Before the first round, it is that of the lease's previous holder.
+    /// Returns whether the report has an error.
+    /// Before the first round, it is that of the lease's previous holder.
     pub(super) fn has_error(&self) -> bool {
         self.report.borrow().0.error.is_some()
     }
@@ -232,8 +235,8 @@ impl<'a> Lease<'a> {
         Ok(())
     }
 
-    /// Stores `findings`, and then reports that everything which changed before `started` has been seen. The report
-    /// waits for the next renewal unless it `is_urgent`.
+    /// Stores `findings`, and then reports that everything which changed before `started` has been seen.
+    /// The report waits for the next renewal unless it `is_urgent`.
     pub(super) async fn report_round(
         &self,
         started: Instant,

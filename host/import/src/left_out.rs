@@ -76,11 +76,13 @@ impl LeftOut {
 
     /// Returns the item for a Nacos that does not take registrations.
     pub(super) fn copies(reason: String) -> Self {
-        let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the providers that move";
+        let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the \
+                      providers that move";
         Self { cause: Cause::Unavailable, kind: "copies", name: "in Nacos".into(), reason, remedy }
     }
 
-    /// Returns whether the rounds of `--follow` try the item again, and report it for as long as it is left out.
+    /// Returns whether the rounds of `--follow` try the item again, and report it for as long as it
+    /// is left out.
     pub(super) fn is_retried(&self, is_two_way: bool) -> bool {
         const ALWAYS: [Kind; 7] = [
             Kind::Namespace,

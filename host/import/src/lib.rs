@@ -1,4 +1,5 @@
-//! `muster import` and `muster migration`: copy the data of a Nacos, and link a cluster with it while applications move.
+//! `muster import` and `muster migration`: copy the data of a Nacos, and link a cluster with it while
+//! applications move.
 //!
 //! [`source`] reads Nacos, `plan` makes the first copy, and `follow` copies what changes afterwards.
 

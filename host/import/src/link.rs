@@ -39,8 +39,8 @@ impl LinkStart {
         if let Some(other) = resumed.as_ref().filter(|migration| !split_urls(&migration.source).any(is_named))
         {
             return Err(Failure::Failed(format!(
-                "a migration from {} is in progress: name that URL beside any others, even if it is down, or run \
-                 `muster migration end` first",
+                "a migration from {} is in progress: name that URL beside any others, even if it is down, or \
+                 run `muster migration end` first",
                 escape::line(&other.source)
             )));
         }
@@ -63,8 +63,8 @@ impl LinkStart {
     }
 }
 
-/// Connects to the source. A link that resumes a migration waits for it, and returns `None` if the migration ends
-/// meanwhile. Any other command fails at once, because its address or password may be wrong.
+/// Connects to the source. A link that resumes a migration waits for it, and returns `None` if the migration
+/// ends meanwhile. Any other command fails at once, because its address or password may be wrong.
 pub(super) async fn connect(arguments: &ImportArgs) -> Result<Option<Server>, Failure> {
     let options = arguments.server_options()?;
     if !(arguments.two_way && arguments.follow) {

@@ -56,7 +56,12 @@ pub enum Command {
         #[arg(long)]
         force: bool,
         /// Cancel the switch if it takes longer
-        #[arg(long, value_name = "TIME", default_value = "120s", value_parser = muster_command::arguments::deadline)]
+        #[arg(
+            long,
+            value_name = "TIME",
+            default_value = "120s",
+            value_parser = muster_command::arguments::deadline
+        )]
         timeout: Duration,
         #[command(flatten)]
         server: NodeClient,
@@ -76,14 +81,20 @@ pub enum Command {
     },
     /// End the migration: Muster is writable, and the link exits
     ///
-    /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If Nacos is
-    /// writable, it switches to Muster first. It then waits until the link has compared both sides once more.
+    /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If
+    /// Nacos is writable, it switches to Muster first. It then waits until the link has compared both sides
+    /// once more.
     End {
         /// End at once, without these checks
         #[arg(long)]
         force: bool,
         /// Give up if the switch or the last comparison takes longer
-        #[arg(long, value_name = "TIME", default_value = "120s", value_parser = muster_command::arguments::deadline)]
+        #[arg(
+            long,
+            value_name = "TIME",
+            default_value = "120s",
+            value_parser = muster_command::arguments::deadline
+        )]
         timeout: Duration,
         #[command(flatten)]
         server: NodeClient,
@@ -164,7 +175,8 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
     lines.extend(differences);
     if report.conflict_count > 0 {
         lines.push(format!(
-            "With a version of their own in {}: {}. Make the same change in {writable}, or discard it with `muster migration overwrite`:",
+            "With a version of their own in {}: {}. Make the same change in {writable}, or discard it with \
+             `muster migration overwrite`:",
             writable.other(),
             report.conflict_count
         ));
@@ -282,7 +294,8 @@ async fn is_interrupted(server: &NodeClient, namespaces: &[&str]) -> Result<bool
     Ok(false)
 }
 
-/// Checks that a change to instances in `namespaces` reaches the consumers on Nacos, if a migration links them.
+/// Checks that a change to instances in `namespaces` reaches the consumers on Nacos, if a
+/// migration links them.
 ///
 /// # Errors
 /// Fails if the link is stopped, failing or behind.
@@ -318,7 +331,8 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
     [link, seeds, conflicts].into_iter().flatten().collect()
 }
 
-/// Makes Muster writable, and returns the state after a round of the link that began since. Fails at any obstacle.
+/// Makes Muster writable, and returns the state after a round of the link that began since.
+/// Fails at any obstacle.
 async fn prepare_end(server: &NodeClient, timeout: Duration) -> Result<Migration, Failure> {
     let mut started = Instant::now();
     loop {

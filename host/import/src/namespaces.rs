@@ -24,7 +24,8 @@ pub(super) async fn resolve(source: &Source, arguments: &[String]) -> Result<Vec
     Ok(ids)
 }
 
-/// Returns whether the source has a namespace with this ID. Nacos does not list those that were never created.
+/// Returns whether the source has a namespace with this ID. Nacos does not list those that
+/// were never created.
 async fn is_id(source: &Source, text: &str) -> Result<bool, Error> {
     if validate::namespace(text).is_err() {
         return Ok(false);

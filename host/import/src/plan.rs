@@ -139,7 +139,9 @@ impl<'a> Plan<'a> {
     pub(super) fn cancel(&mut self) {
         self.report.forget_writes();
         self.report.notes.push(
-            "there is no first copy: the link copies changes, and `muster migration status` lists what differs".into(),
+            "there is no first copy: the link copies changes, and `muster migration status` lists what \
+             differs"
+                .into(),
         );
     }
 

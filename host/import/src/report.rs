@@ -47,26 +47,26 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "differs" => "it differs on Muster",
         "registered-here" => "it was registered on Muster, or imported by release 0.4.0 or older",
         "own-role" => {
-            "Muster has its own role of that name. Rename the role on one side; or merge the two with --apply \
-             --on-conflict overwrite, which gives the holders of each the permissions of both. Assigning it \
-             by hand can merge them too"
+            "Muster has its own role of that name. Rename the role on one side; or merge the two with \
+             --apply --on-conflict overwrite, which gives the holders of each the permissions of both. \
+             Assigning it by hand can merge them too"
         }
         "ambiguous" => {
-            "the source has different contents under the namespaces '' and 'public', which are one on Muster. \
-             Make them equal or delete one; --on-conflict overwrite takes the later one"
+            "the source has different contents under the namespaces '' and 'public', which are one on \
+             Muster. Make them equal or delete one; --on-conflict overwrite takes the later one"
         }
         "later-of-two" => {
             "of different contents under the namespaces '' and 'public', the later one is taken"
         }
         "default-password" => {
             "users with the password `nacos` are locked, so clients that use it could not log in. Before the \
-             cut-over, change the password in Nacos and in those clients and import again; or set a new one with \
-             `muster access user password NAME` on a node's machine"
+             cut-over, change the password in Nacos and in those clients and import again; or set a new one \
+             with `muster access user password NAME` on a node's machine"
         }
         "no-password" => {
-            "users of LDAP, disabled users and users without a bcrypt hash are locked, so their clients could not \
-             log in. Before the cut-over, configure [access.ldap], with which LDAP_NAME logs in as NAME and keeps its \
-             roles; give the others a password with `muster access user password NAME`"
+            "users of LDAP, disabled users and users without a bcrypt hash are locked, so their clients \
+             could not log in. Before the cut-over, configure [access.ldap], with which LDAP_NAME logs in as \
+             NAME and keeps its roles; give the others a password with `muster access user password NAME`"
         }
         "unusable-hash" => {
             "users whose hash is not bcrypt with a cost of 4 to 12 are locked. Set a password with \
@@ -76,23 +76,25 @@ pub(super) fn reason(result: &ImportResult) -> &str {
             "users that would be locked keep their password on Muster, which their clients must use"
         }
         "encrypted" => {
-            "encrypted configurations are copied as cipher text with their keys. Muster does not decrypt them, so \
-             HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can use them. To make \
-             them readable for all, see \"Secrets from Nacos\" in \"Encrypt secrets\" in the manual"
+            "encrypted configurations are copied as cipher text with their keys. Muster does not decrypt \
+             them, so HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can \
+             use them. To make them readable for all, see \"Secrets from Nacos\" in \"Encrypt secrets\" in \
+             the manual"
         }
         "not-encrypted" => {
-            "these are stored in plain text although their names begin with cipher-; set config.encryption.keys first"
+            "these are stored in plain text although their names begin with cipher-; set \
+             config.encryption.keys first"
         }
         "other-user" => {
             "roles of users that are not imported are not assigned; resolve the user and import again"
         }
         "unused-role" => {
-            "permissions of roles that no imported user gets are not copied; assign the role in the source, or resolve \
-             its conflict, and import again"
+            "permissions of roles that no imported user gets are not copied; assign the role in the source, \
+             or resolve its conflict, and import again"
         }
         "unusual-pattern" => {
-            "these permissions are not of the form NAMESPACE:GROUP:KIND/NAME, and may match other resources than \
-             in Nacos, because * stays within one part. Test them with `muster access check`"
+            "these permissions are not of the form NAMESPACE:GROUP:KIND/NAME, and may match other resources \
+             than in Nacos, because * stays within one part. Test them with `muster access check`"
         }
         "first-administrator" => {
             "Muster has no administrator yet. After the import, administration from other machines needs the \
@@ -102,18 +104,20 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "expired" => "history older than config.history is left out",
         "own-history" => "history of configurations that have later changes on Muster is left out",
         "ephemeral-disabled" | "ephemeral-weight" => {
-            "weights, flags and metadata that operators set on ephemeral instances are kept only if --follow runs \
-             while the providers move, and those do not register values of their own. Nacos does not say who set these"
+            "weights, flags and metadata that operators set on ephemeral instances are kept only if --follow \
+             runs while the providers move, and those do not register values of their own. Nacos does not \
+             say who set these"
         }
         "copied-to-source" => "these instances of Muster will be registered in Nacos",
         "long-metadata" => {
-            "with the marks of a copy, these instances have more than the 1,024 characters of metadata that Nacos 2.3 \
-             and later take by default. Shorten it, or consumers on Nacos lose them once they are on Muster"
+            "with the marks of a copy, these instances have more than the 1,024 characters of metadata that \
+             Nacos 2.3 and later take by default. Shorten it, or consumers on Nacos lose them once they are \
+             on Muster"
         }
         "persistent-here" => "these persistent instances are not copied to Nacos: register them there too",
         "ephemeral-settings" => {
-            "settings of ephemeral services expire while they have no instances: keep --follow running until the \
-             cut-over"
+            "settings of ephemeral services expire while they have no instances: keep --follow running until \
+             the cut-over"
         }
         "ephemeral-check" => "checks of ephemeral services are left out, because Nacos does not run them",
         code => code,
@@ -232,7 +236,13 @@ impl Report {
 }
 
 fn list_json(items: &[(Label, String)]) -> Value {
-    let item = |(label, reason): &(Label, String)| json!({ "kind": label.kind.as_str(), "name": label.name, "reason": reason });
+    let item = |(label, reason): &(Label, String)| {
+        json!({
+            "kind": label.kind.as_str(),
+            "name": label.name,
+            "reason": reason,
+        })
+    };
     items.iter().map(item).collect()
 }
 

@@ -1,7 +1,8 @@
 //! Keeps a role of the source apart from a role of Muster that has the same name.
 //!
-//! Merging them would give the holders of each the permissions of the other. Muster does not store where a role came
-//! from. It counts as the source's if the two have a holder in common, and Muster has granted it nothing of its own.
+//! Merging them would give the holders of each the permissions of the other. Muster does not store where a
+//! role came from. It counts as the source's if the two have a holder in common, and Muster has granted it
+//! nothing of its own.
 
 use super::entry::{Entry, EntryId, Item};
 use super::target::{Batcher, Mode, Sent};
@@ -19,8 +20,8 @@ struct SourceRole {
     permissions: Vec<(String, String)>,
 }
 
-/// Turns the new assignments and permissions of Muster's own roles into conflicts. `compared` has all accounts of the
-/// source, and `bases` those that both sides have had.
+/// Turns the new assignments and permissions of Muster's own roles into conflicts.
+/// `compared` has all accounts of the source, and `bases` those that both sides have had.
 ///
 /// Returns the roles that have holders on Muster which did not come from the source.
 pub(super) async fn mark_conflicts(

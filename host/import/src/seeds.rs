@@ -13,8 +13,8 @@ use std::time::Duration;
 /// Instances and services per request, far below the node's limit.
 const BATCH_SIZE: usize = 2_000;
 
-/// Time in which a provider that has left one side of a two-way link shows on the other, without the pause between
-/// rounds: SDKs register again within 3 s, and Nacos's lists lag.
+/// Time in which a provider that has left one side of a two-way link shows on the other, without the pause
+/// between rounds: SDKs register again within 3 s, and Nacos's lists lag.
 const MOVE_TIME: Duration = Duration::from_secs(5);
 
 const MISSED: &str =

@@ -36,14 +36,16 @@ pub(super) struct Settings {
     selector: Selector,
 }
 
-/// The durable parts of a service. Parts are written in the order of their keys: a check precedes its instances.
+/// The durable parts of a service.
+/// Parts are written in the order of their keys: a check precedes its instances.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct DurableService {
     pub ephemeral: bool,
     pub parts: BTreeMap<PartId, Part>,
     /// Addresses of the instances that start out unhealthy. Later changes are up to Muster's own checks.
     pub unhealthy: BTreeSet<String>,
-    /// In a base: the parts that Nacos lost while Muster was writable. They are Muster's own, also after a switch back.
+    /// In a base: the parts that Nacos lost while Muster was writable.
+    /// They are Muster's own, also after a switch back.
     pub kept: BTreeSet<PartId>,
 }
 
@@ -243,7 +245,8 @@ impl<'a> TargetService<'a> {
         })
     }
 
-    /// Registers `instance` if it is `wanted`, or else deregisters it. Returns false if a client has registered it.
+    /// Registers `instance` if it is `wanted`, or else deregisters it.
+    /// Returns false if a client has registered it.
     async fn write_instance(
         &self,
         instance: &InstanceState,

@@ -149,7 +149,8 @@ pub(super) struct LoopGuard {
 }
 
 impl LoopGuard {
-    /// Returns whether the URL at `position` does. Nacos does not have the route, so a failure means another server.
+    /// Returns whether the URL at `position` does.
+    /// Nacos does not have the route, so a failure means another server.
     pub(super) async fn is_target(&self, position: usize) -> bool {
         let Some(source) = self.sources.get(position) else { return false };
         // A pooled connection would still lead to the server that had the name before.

@@ -70,8 +70,8 @@ pub(super) fn to_text(verification: &Verification) -> String {
     let differences = differences.len();
     let unreadable = unreadable.len();
     lines.push(format!(
-        "configurations compared: {configs}; instance lists compared: {services}; differences: {differences}; not \
-         read: {unreadable}"
+        "configurations compared: {configs}; instance lists compared: {services}; differences: \
+         {differences}; not read: {unreadable}"
     ));
     lines.join("\n")
 }

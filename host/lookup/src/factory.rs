@@ -162,7 +162,8 @@ impl SourceFactory for PluginSourceFactory {
             let identity = package.component.identity();
             if let Err(error) = self.rollouts.submit(identity, RolloutRequest::Adopt(Box::new(package))).await
             {
-                tracing::error!(%error, "failed to record the new lookup; the next start reads its file again");
+                tracing::error!(%error, "failed to record the new lookup; the next start reads its \
+                    file again");
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Member lookup: polls the lookup plugin at the interval it requests and publishes the member list.
 //!
-//! A failed lookup leaves the list unchanged, and no result drops a voter that is up. The list is cached on disk, so
-//! that a node can start while the source is unavailable. One task owns the source; operators switch it by command.
+//! A failed lookup leaves the list unchanged, and no result drops a voter that is up. The list is cached on
+//! disk, so that a node can start while the source is unavailable. One task owns the source; operators switch
+//! it by command.
 
 mod active;
 mod admin;
@@ -228,7 +229,12 @@ impl<M: SourceFactory> LookupTask<M> {
     async fn poll_or_back_off(&mut self) -> Duration {
         self.poll().await.unwrap_or_else(|error| {
             let lookup = &self.schedule.name;
-            tracing::warn!(lookup, failures = self.failures, %error, "member lookup failed; keeping the last list");
+            tracing::warn!(
+                lookup,
+                failures = self.failures,
+                %error,
+                "member lookup failed; keeping the last list"
+            );
             self.retry_delay()
         })
     }

@@ -222,8 +222,8 @@ impl LookupInput {
         }
     }
 
-    /// Calls `version`, with the cookie of `earlier` if that is its own. With another version's cookie it would report
-    /// no change although it reads the source differently.
+    /// Calls `version`, with the cookie of `earlier` if that is its own.
+    /// With another version's cookie it would report no change although it reads the source differently.
     async fn find(&self, version: &PluginVersion, earlier: Option<&Listing>) -> Result<Listing, PluginError> {
         let descriptor = version.descriptor();
         let earlier = earlier.filter(|earlier| Arc::ptr_eq(&earlier.version, &descriptor));

@@ -33,7 +33,11 @@ impl LookupProgress {
         let before = self.consecutive_failures.fetch_add(1, Ordering::Relaxed);
         if before + 1 == UNHEALTHY_THRESHOLD {
             let lookup = self.kind.load();
-            tracing::error!(%lookup, failures = UNHEALTHY_THRESHOLD, "member source is unavailable; keeping the last list");
+            tracing::error!(
+                %lookup,
+                failures = UNHEALTHY_THRESHOLD,
+                "member source is unavailable; keeping the last list"
+            );
         }
     }
 

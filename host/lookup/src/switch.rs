@@ -89,7 +89,8 @@ pub enum SwitchError {
 }
 
 impl SwitchError {
-    /// Returns the message for API callers. Errors in the settings file may quote it, so they are only logged.
+    /// Returns the message for API callers.
+    /// Errors in the settings file may quote it, so they are only logged.
     pub fn public_message(&self) -> String {
         if matches!(self, Self::Settings(_) | Self::Secret(_)) {
             return "the settings file is invalid; see this node's log or run `muster check-config`"

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 /// Returns the addresses of the `listed` members that must stay although the result `found` omits them.
 ///
-/// A result that omits a voter that is up cannot be trusted, so it drops no voter: one that is down may only be
-/// restarting. A voter that is up under another address of the result is not omitted.
+/// A result that omits a voter that is up cannot be trusted, so it drops no voter: one that is down may only
+/// be restarting. A voter that is up under another address of the result is not omitted.
 pub(crate) fn kept_voters(
     listed: &[Member],
     found: &BTreeSet<String>,

@@ -31,7 +31,8 @@ impl Credentials<'_> {
     }
 }
 
-/// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
+/// Prefix of the token that a failed login receives while clients need not log in.
+/// Such a token grants nothing.
 pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
 
 /// Why a request is denied. Source of the messages: Nacos `AuthConfigs`, `NacosSignatureAlgorithm`, 2.5.1 and

@@ -69,7 +69,8 @@ impl<T> ConnectionsByAddress<T> {
         })
     }
 
-    /// Returns whether moving a connection from the heaviest address to `address` would make the shares more even.
+    /// Returns whether moving a connection from the heaviest address to `address` would make the
+    /// shares more even.
     pub(crate) fn is_below_share(&self, address: IpAddr) -> bool {
         self.ranking.last().is_some_and(|(max, _)| *max > self.count(address) + 1)
     }

@@ -1,4 +1,5 @@
-//! Limits how many expensive requests run at a time, in total and for each caller, so that no caller can hold all slots.
+//! Limits how many expensive requests run at a time, in total and for each caller, so that no caller can
+//! hold all slots.
 
 use crate::http::{ApiError, HttpCall};
 use parking_lot::Mutex;

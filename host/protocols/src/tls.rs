@@ -18,7 +18,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use x509_cert::der::Decode as _;
 
-/// Content type of a TLS handshake record, the first byte of a client hello. An HTTP/2 preface starts with a `P`.
+/// Content type of a TLS handshake record, the first byte of a client hello.
+/// An HTTP/2 preface starts with a `P`.
 const HANDSHAKE_RECORD: u8 = 0x16;
 
 /// TLS configuration of one port.
@@ -50,7 +51,8 @@ pub enum TlsError {
     Missing(&'static str, &'static str),
     /// Client certificates are required, but plaintext is allowed.
     #[error(
-        "{0}.mutual needs {0}.plaintext = false: otherwise clients without a certificate could connect in plaintext"
+        "{0}.mutual needs {0}.plaintext = false: otherwise clients without a certificate could connect in \
+         plaintext"
     )]
     MutualWithPlaintext(&'static str),
     /// A file cannot be read.
@@ -66,7 +68,8 @@ pub enum TlsError {
     /// The file contains no certificate.
     #[error(
         "{key}: {} contains no certificate; it must be a PEM file with BEGIN CERTIFICATE{}", path.display(),
-        if key.ends_with(".certificate") { ", with the server's certificate first, followed by its issuers" } else { "" }
+        if key.ends_with(".certificate") { ", with the server's certificate first, followed by its \
+            issuers" } else { "" }
     )]
     NoCertificate {
         /// The setting.
@@ -96,7 +99,10 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// The file contains no private key.
-    #[error("{key}: {} contains no private key; it must be a PEM file with BEGIN PRIVATE KEY", path.display())]
+    #[error(
+        "{key}: {} contains no private key; it must be a PEM file with BEGIN PRIVATE KEY",
+        path.display()
+    )]
     NoKey {
         /// The setting.
         key: String,
@@ -104,7 +110,11 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// The certificate and key do not match, or their type is unsupported.
-    #[error("{section}: the key in {} cannot be used with the certificate in {}: {source}", key.display(), certificate.display())]
+    #[error(
+        "{section}: the key in {} cannot be used with the certificate in {}: {source}",
+        key.display(),
+        certificate.display()
+    )]
     KeyMismatch {
         /// The settings section.
         section: &'static str,
@@ -120,7 +130,8 @@ pub enum TlsError {
 /// The certificate of a port has expired.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{section}.certificate: the certificate expired at {}, so clients refuse it; replace it, or correct the clock",
+    "{section}.certificate: the certificate expired at {}, so clients refuse it; replace it, or correct \
+     the clock",
     format_utc(*expiry, "%FT%TZ")
 )]
 pub struct CertificateExpired {

@@ -57,8 +57,9 @@ pub enum OpenError {
     },
     /// The file was deleted or replaced while it was open.
     #[error(
-        "{path} was deleted or replaced while this node had it open: what it holds is lost with the process. Start the \
-         node again: it gets everything from the other members if they have a quorum; otherwise restore a backup"
+        "{path} was deleted or replaced while this node had it open: what it holds is lost with the process. \
+         Start the node again: it gets everything from the other members if they have a quorum; otherwise \
+         restore a backup"
     )]
     FileDeleted {
         /// The data file.
@@ -111,14 +112,15 @@ pub enum OpenError {
 pub enum ProposeError {
     /// There is no reachable leader. Nothing was written.
     #[error(
-        "The Raft Group [naming_persistent_service_v2] did not find the Leader node: no majority of the members can \
-         be reached"
+        "The Raft Group [naming_persistent_service_v2] did not find the Leader node: no majority of the \
+         members can be reached"
     )]
     NoLeader,
     /// The store is shutting down. Nothing was written.
     #[error("shutting down")]
     ShuttingDown,
-    /// The command holds a number that is not finite, or a member may be unable to apply it. Nothing was written.
+    /// The command holds a number that is not finite, or a member may be unable to apply it.
+    /// Nothing was written.
     #[error("the command cannot be stored: {reason}")]
     Unstorable {
         /// The cause.
@@ -163,7 +165,8 @@ pub enum ProposeError {
         /// The deadline.
         after: Duration,
     },
-    /// The leader takes no more requests from this member for now. Nothing was written. Never sent between members.
+    /// The leader takes no more requests from this member for now. Nothing was written.
+    /// Never sent between members.
     #[error("too many requests are waiting for the leader; nothing was written, try again later")]
     Overloaded,
     /// The command was written, but this member lags and would not return it. Never sent between members.
@@ -174,7 +177,8 @@ pub enum ProposeError {
     },
     /// The command was refused with a reply that its caller does not expect. Never sent between members.
     #[error(
-        "the command was refused with an unexpected reply ({reply:?}); check that all members run compatible releases"
+        "the command was refused with an unexpected reply ({reply:?}); check that all members run compatible \
+         releases"
     )]
     UnexpectedReply {
         /// The reply of the state machine.
@@ -341,7 +345,8 @@ pub fn remedy(path: &Path) -> String {
 pub(crate) fn rebuild_advice(path: &Path) -> String {
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     format!(
-        "rebuild it from the others: `muster raft rebuild --data-dir {} --server URL`, with the URL of another member",
+        "rebuild it from the others: `muster raft rebuild --data-dir {} --server URL`, with the URL of \
+         another member",
         directory.display()
     )
 }

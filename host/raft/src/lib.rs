@@ -11,8 +11,8 @@
 //!    commit).
 //! 3. The entry is appended in one transaction with an fsync, and meanwhile sent to the other members. It is
 //!    committed once a quorum has synced it.
-//! 4. Once it is also synced here, the entry is applied to a write-back cache, which later flushes rows and the
-//!    last applied id together, without an fsync.
+//! 4. Once it is also synced here, the entry is applied to a write-back cache, which later flushes rows and
+//!    the last applied id together, without an fsync.
 //! 5. The changes are sent to the channel in log order, with backpressure. Then the proposers get their
 //!    results.
 //!
@@ -59,9 +59,9 @@
 //!   addresses may change.
 //! - Both ends of a connection verify each other ([`Store::claim`], [`Store::verify_peer`]). A copied or
 //!   outdated data directory is excluded ([`IdentityRejection`]).
-//! - A [`RaftGroupId`] is bootstrapped once by [`Store::bootstrap`]. [`Store::add_member`] adds a node as a learner and
-//!   promotes it once it has caught up; an empty node at a member's address replaces that member. Members
-//!   leave only through [`Store::remove_member`]. A node with its own rows never joins another group.
+//! - A [`RaftGroupId`] is bootstrapped once by [`Store::bootstrap`]. [`Store::add_member`] adds a node as a
+//!   learner and promotes it once it has caught up; an empty node at a member's address replaces that member.
+//!   Members leave only through [`Store::remove_member`]. A node with its own rows never joins another group.
 //! - Elections use pre-vote, and a leader that shuts down transfers leadership.
 //! - [`Store::join_state`] reports whether a node has caught up with the group since it joined.
 //! - [`Store::take_peer_progress`] reports how far the others are, and whether one of them is fit.

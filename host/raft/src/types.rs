@@ -144,7 +144,8 @@ impl EncodedCommand {
         self.0.get().split('"').nth(1)
     }
 
-    /// Returns the command level that a member needs to apply it. Does not decode the command, which may be large.
+    /// Returns the command level that a member needs to apply it.
+    /// Does not decode the command, which may be large.
     pub(crate) fn level(&self) -> u32 {
         // No string contains the texts that are searched for, because their quotes would be escaped.
         let command = match self.kind() {

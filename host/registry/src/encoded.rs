@@ -24,7 +24,8 @@ pub type InstanceIndices = Option<Arc<[u32]>>;
 /// The encoded lists of one snapshot, shared by readers without a lock.
 #[derive(Debug, Default)]
 pub struct EncodedLists {
-    /// The enabled instances of all clusters, healthy or not. Boxed, because many services are never read here.
+    /// The enabled instances of all clusters, healthy or not.
+    /// Boxed, because many services are never read here.
     default_list: OnceLock<Box<EncodedHosts>>,
     /// Unset for most services, whose clients only request the default list.
     variants: OnceLock<Box<ListVariants>>,

@@ -1,5 +1,5 @@
-//! The service registry: instances, health checks, pushes and filters, with their HTTP and gRPC handlers. A thin
-//! layer of tasks around the domain logic in `muster-core`.
+//! The service registry: instances, health checks, pushes and filters, with their HTTP and gRPC handlers.
+//! A thin layer of tasks around the domain logic in `muster-core`.
 
 mod catalog;
 pub mod encoded;

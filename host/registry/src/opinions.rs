@@ -114,8 +114,8 @@ impl SecondOpinionProber {
         }))
     }
 
-    /// Gives a second opinion, or `None` if this node is too busy or still compiling the check. An inconclusive one
-    /// would leave the decision to the member that asks.
+    /// Gives a second opinion, or `None` if this node is too busy or still compiling the check.
+    /// An inconclusive one would leave the decision to the member that asks.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Option<Outcome> {
         if request.state.len() > MAX_SAVED_STATE_BYTES {
             return None;

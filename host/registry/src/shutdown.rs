@@ -1,7 +1,7 @@
 //! Announces a graceful shutdown to the other members.
 //!
-//! They then know that this node's gRPC connections have ended, and keep their instances only for `naming.reconnect-grace`. A
-//! member that misses the announcement treats the shutdown as a crash.
+//! They then know that this node's gRPC connections have ended, and keep their instances only for
+//! `naming.reconnect-grace`. A member that misses the announcement treats the shutdown as a crash.
 
 use crate::naming::NamingHandle;
 use futures_util::future::join_all;

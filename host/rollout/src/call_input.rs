@@ -1,4 +1,5 @@
-//! The input of a call of any kind of plugin, which any version can be given without an effect outside the node.
+//! The input of a call of any kind of plugin, which any version can be given without an effect
+//! outside the node.
 
 use crate::call_result::{CallResult, Subject};
 use muster_core::config::ValidatorInput;
@@ -73,8 +74,8 @@ impl CallInput {
         }
     }
 
-    /// Calls `version` with resolved `settings`: in a new instance in round 0, and in a shared one in later rounds.
-    /// Returns `None` if a recording does not answer its requests.
+    /// Calls `version` with resolved `settings`: in a new instance in round 0, and in a shared one in later
+    /// rounds. Returns `None` if a recording does not answer its requests.
     pub(crate) async fn call(
         &self,
         version: &PluginVersion,

@@ -1,4 +1,5 @@
-//! The result of a call of any kind of plugin, reduced to its effects, and the description of two that differ.
+//! The result of a call of any kind of plugin, reduced to its effects, and the description of
+//! two that differ.
 
 use muster_core::config::{ConfigKey, ValidatorFinding};
 use muster_core::plugin::{FoundMember, Outcome, PluginKind, Selection, Target, Verdict};
@@ -109,8 +110,8 @@ impl CallResult {
         Self::new(Subject::Members, Outcome::Passed, &message, members.iter().map(effect).collect())
     }
 
-    /// Paths and the values of headers are not shown, because they may be derived from secrets. The user agent often
-    /// has the plugin's version, and is not compared.
+    /// Paths and the values of headers are not shown, because they may be derived from secrets.
+    /// The user agent often has the plugin's version, and is not compared.
     pub(crate) fn of_delivery(
         hook: &str,
         SimulatedDelivery { delivery, requests }: &SimulatedDelivery,
@@ -134,7 +135,8 @@ impl CallResult {
         Self::new(Subject::Hook(hook.to_owned()), outcome, &format!("the events are {code}"), effects)
     }
 
-    /// Returns the effect of a validator's findings, which is the keys with errors. Those of a secret are not shown.
+    /// Returns the effect of a validator's findings, which is the keys with errors.
+    /// Those of a secret are not shown.
     pub fn of_findings(key: &ConfigKey, findings: &[ValidatorFinding], is_secret: bool) -> Self {
         let effect = |ValidatorFinding { path, .. }: &ValidatorFinding| {
             let shown = if is_secret || path.is_empty() { "the content" } else { path };
@@ -269,7 +271,8 @@ impl Origin {
     }
 }
 
-/// Returns the outcome and the code of a selection from `count` instances. Only a narrowed list counts as passed.
+/// Returns the outcome and the code of a selection from `count` instances.
+/// Only a narrowed list counts as passed.
 pub(crate) const fn selection_kind(selection: &Selection, count: usize) -> (Outcome, &'static str) {
     match selection {
         Selection::Only(indices) if indices.is_empty() && count > 0 => (Outcome::Failed, "none"),

@@ -1,4 +1,5 @@
-//! The inputs on which a candidate is compared: real calls, and generated ones for what may not have occurred yet.
+//! The inputs on which a candidate is compared: real calls, and generated ones for what may not
+//! have occurred yet.
 
 use crate::call_input::CallInput;
 use crate::call_result::{CallResult, Origin};

@@ -1,4 +1,5 @@
-//! Gives a candidate and the active version the same inputs, and compares their results. It is the same for all kinds.
+//! Gives a candidate and the active version the same inputs, and compares their results.
+//! It is the same for all kinds.
 
 use crate::call_input::CallInput;
 use crate::call_result::{CallResult, Origin, failure_text};
@@ -16,10 +17,12 @@ use tokio::time::{Instant, sleep};
 const MAX_VARIED_CALLS: usize = 64;
 /// Time after which the remaining cases are skipped.
 const TIME_LIMIT: Duration = Duration::from_secs(120);
-/// Number of calls in one instance, and the time for them. A version may be wrong only after a byte has overflowed.
+/// Number of calls in one instance, and the time for them.
+/// A version may be wrong only after a byte has overflowed.
 const REPEATED_CALLS: u32 = 320;
 const REPETITION_TIME: Duration = Duration::from_secs(10);
-/// Number of calls in which the active version must keep its result, for a difference in a shared instance to count.
+/// Number of calls in which the active version must keep its result, for a difference in a shared
+/// instance to count.
 const STEADY_CALLS: u32 = 100;
 /// Attempts of a call that a busy node may have made fail, and the delay between them.
 const ATTEMPTS: u32 = 3;
@@ -99,7 +102,8 @@ impl Comparer<'_> {
         Ok(comparison)
     }
 
-    /// Runs the cases in turn in one instance: no result may depend on an earlier call. Returns the first difference.
+    /// Runs the cases in turn in one instance: no result may depend on an earlier call.
+    /// Returns the first difference.
     async fn repeat(&self, mut cases: VecDeque<(Case, CallResult)>) -> Result<Option<Difference>, String> {
         let started = Instant::now();
         for round in 1..=REPEATED_CALLS {
@@ -141,7 +145,8 @@ impl Comparer<'_> {
     }
 }
 
-/// Rejects the first version of a health check if it crashes on a failing target, or passes one that it cannot reach.
+/// Rejects the first version of a health check if it crashes on a failing target, or passes one that
+/// it cannot reach.
 pub(crate) async fn test_first_check(version: &PluginVersion, secrets: &SecretStore) -> Result<(), String> {
     for case in cases::failing_targets(version, None, cases::is_replayable(version)) {
         let subject = case.input.subject().describe(&case.origin);

@@ -65,8 +65,8 @@ pub enum RolloutError {
     },
     /// Another member may be unable to load the version.
     #[error(
-        "{name}: {feature} needs release 0.6.0 on all members; a member is older, or has not been reached yet; \
-         upgrade all members first"
+        "{name}: {feature} needs release 0.6.0 on all members; a member is older, or has not been reached \
+         yet; upgrade all members first"
     )]
     OlderMember {
         /// Plugin name.

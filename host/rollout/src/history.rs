@@ -351,7 +351,11 @@ impl HistorySnapshot {
         let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<Vec<StoredHistory>>(&text)?));
         let plugins = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(path = %path.display(), %error, "failed to read the rollout history; discarding it");
+                tracing::warn!(
+                    path = %path.display(),
+                    %error,
+                    "failed to read the rollout history; discarding it"
+                );
             }
             Vec::new()
         });

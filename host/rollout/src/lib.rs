@@ -16,14 +16,16 @@
 //!   backups.
 //! - `desired_state`: the replicated state of each plugin.
 //! - `registry`: the interfaces to the service registry and the configuration centre.
-//! - `call_result`, `call_input`: the effect of a call, and an input that any version can be given, for all kinds.
+//! - `call_result`, `call_input`: the effect of a call, and an input that any version can be given,
+//!   for all kinds.
 //! - `call_log`: the real calls that a node keeps.
 //! - `cases`, `comparison`: the inputs for a candidate, and its comparison with the active version on them.
 //! - `preparation`, `validation`: fetch, compile and validate a candidate.
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
-//! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins that keep failing.
+//! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins
+//!   that keep failing.
 //! - `http`: the routes.
 
 mod backup;

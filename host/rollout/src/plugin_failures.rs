@@ -1,7 +1,7 @@
 //! Tracks plugins that keep failing, for the node's status and its log.
 //!
-//! A failed plugin call changes nothing: an instance keeps its health, and the member list stays. Without this
-//! record, an operator would not notice that they are no longer updated.
+//! A failed plugin call changes nothing: an instance keeps its health, and the member list stays.
+//! Without this record, an operator would not notice that they are no longer updated.
 
 use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::{Millis, ServiceKey};

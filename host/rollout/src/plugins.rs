@@ -92,7 +92,8 @@ pub enum PluginsError {
     Store(#[from] PluginStoreError),
     /// A plugin has the name of a bundled one.
     #[error(
-        "plugin {}: {name:?} is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true",
+        "plugin {}: {name:?} is the name of a bundled plugin; rename it, or set \
+         plugins.replace-bundled = true",
         path.display()
     )]
     ReservedName {

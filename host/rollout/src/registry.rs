@@ -1,4 +1,5 @@
-//! The interface between a rollout and the users of plugins: the service registry and the configuration centre.
+//! The interface between a rollout and the users of plugins: the service registry and
+//! the configuration centre.
 
 use crate::call_input::CallInput;
 use crate::plugins::PluginIdentity;
@@ -21,7 +22,8 @@ pub trait RolloutConfigs: Send + Sync {
 
 /// The services and push filters that use plugins.
 pub trait RolloutRegistry: Send + Sync {
-    /// Waits until the registry has processed the changes committed so far. Returns `false` if it has stopped.
+    /// Waits until the registry has processed the changes committed so far.
+    /// Returns `false` if it has stopped.
     fn sync(&self) -> BoxFuture<'_, bool>;
 
     /// Returns the current snapshots of all services.
@@ -45,7 +47,8 @@ pub trait RolloutRegistry: Send + Sync {
     /// Sends the lists that `plugin` filters to their subscribers again, or polls it if it is the lookup.
     fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()>;
 
-    /// Returns the calls that the filter `name` gets for this node's subscribers, with their unresolved settings.
+    /// Returns the calls that the filter `name` gets for this node's subscribers, with
+    /// their unresolved settings.
     fn filter_calls<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<(Settings, CallInput)>>;
 
     /// Returns the call of the lookup in use, with its secrets unresolved, if it is the plugin `name`.

@@ -1,4 +1,5 @@
-//! Assembles a node from the other crates of `host`, and serves its status, metrics and administration routes.
+//! Assembles a node from the other crates of `host`, and serves its status, metrics
+//! and administration routes.
 
 mod http;
 pub mod log_dedup;

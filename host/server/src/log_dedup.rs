@@ -27,8 +27,8 @@ const MAX_COMPARED_BYTES: usize = 400;
 /// Numbers with at least this many digits distinguish kinds. Member ids nearly always have more; indexes,
 /// counts and durations have fewer.
 const MIN_ID_DIGITS: usize = 9;
-/// Lines that say nothing: a vote arrived after the election was decided; a query of Raft's state was answered after
-/// its caller had timed out.
+/// Lines that say nothing: a vote arrived after the election was decided; a query of Raft's state was
+/// answered after its caller had timed out.
 const ROUTINE_MESSAGES: [&str; 2] = ["; when (VoteResponse)", ": to-Raft tx send error"];
 /// Text after the member id in the error of a failed call. Source: `muster_raft::CallError`.
 const UNREACHABLE_SUFFIXES: [&str; 2] = [": not connected", ": no answer in time"];

@@ -1,8 +1,9 @@
-//! The requests that a node serves without its durable data. One that has withdrawn serves only those about itself.
+//! The requests that a node serves without its durable data.
+//! One that has withdrawn serves only those about itself.
 //!
-//! The front ends refuse every other request, so that a member with a new disk, or with corrupt or stale data,
-//! never reports that something does not exist. A new route or gRPC request is also refused unless it is added
-//! here.
+//! The front ends refuse every other request, so that a member with a new disk, or with corrupt or stale
+//! data, never reports that something does not exist. A new route or gRPC request is also refused unless it
+//! is added here.
 
 use muster_core::access::{AccessRequirement, ResourceKind};
 use muster_protocols::http::router::Prerequisite;
@@ -60,8 +61,8 @@ pub(crate) const GRPC_REQUESTS: &[&str] = &[
     "SubscribeServiceRequest",
 ];
 
-/// Returns what an HTTP route needs. The member and Raft routes need nothing, since they diagnose and repair an
-/// unfit member.
+/// Returns what an HTTP route needs.
+/// The member and Raft routes need nothing, since they diagnose and repair an unfit member.
 pub(crate) fn prerequisite(method: &str, path: &str, permission: AccessRequirement) -> Prerequisite {
     let is_in = |routes: &[&str]| routes.iter().any(|listed| listed.split_once(' ') == Some((method, path)));
     match permission {

@@ -65,7 +65,8 @@ fn encryption(section: &mut SectionReader<'_>) -> EncryptionSettings {
             let rules: Vec<_> =
                 patterns.iter().filter_map(|text| scope::parse(section, "match", text)).collect();
             if rules.len() < patterns.len() {
-                let form = "must have patterns such as \"prod:SECRETS:*\" or \"*:*:config/cipher-*\", with a namespace's ID";
+                let form = "must have patterns such as \"prod:SECRETS:*\" or \"*:*:config/cipher-*\", with a \
+                            namespace's ID";
                 section.problem("match", form);
             } else if keys.is_empty() && !rules.is_empty() {
                 section.problem("match", "needs config.encryption.keys");
@@ -97,7 +98,9 @@ impl ConfigSettings {
     }
 }
 
-words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
+words!(
+    SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject }
+);
 
 fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
     let scope = scope::read(section, ScopeKeys::Configs);

@@ -13,11 +13,11 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
-/// The log targets of releases up to 0.4.0 whose modules have moved, and the paths that replace them. Rows are applied in
-/// order, each to the result of those above it.
+/// The log targets of releases up to 0.4.0 whose modules have moved, and the paths that replace them.
+/// Rows are applied in order, each to the result of those above it.
 ///
-/// The table is frozen. Module paths are no longer an interface: a directive for one that has moved since is accepted,
-/// and selects nothing.
+/// The table is frozen. Module paths are no longer an interface: a directive for one that has moved since is
+/// accepted, and selects nothing.
 #[rustfmt::skip]
 const MOVED: &[(&str, &[&str])] = &[
     ("muster::cli", &["muster_cli"]),
@@ -26,7 +26,8 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster::filters", &["muster_registry::filters"]),
     ("muster::grants", &["muster_rollout::grants"]),
     ("muster::grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
-    ("muster::http", &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
+    ("muster::http",
+        &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
     ("muster::lists", &["muster_registry::lists"]),
     ("muster::lookup", &["muster_registry::lookup"]),
     ("muster::naming", &["muster_registry::naming"]),

@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-/// SDKs find the gRPC port by adding this to the main port. Source: Nacos `Constants.SDK_GRPC_PORT_DEFAULT_OFFSET`.
+/// SDKs find the gRPC port by adding this to the main port.
+/// Source: Nacos `Constants.SDK_GRPC_PORT_DEFAULT_OFFSET`.
 pub const GRPC_OFFSET: u16 = 1_000;
 
 /// `[grpc]`.

@@ -55,7 +55,8 @@ impl HealthSettings {
 
     /// Returns the concurrency limits of probes that have this many `threads` and plugin `instances`.
     pub fn limits(&self, threads: usize, instances: usize) -> ProbeLimits {
-        // Waiting probes leave a quarter of the instances free. Busy probes and as many second opinions must fit into it.
+        // Waiting probes leave a quarter of the instances free.
+        // Busy probes and as many second opinions must fit into it.
         let spare = instances.div_ceil(8);
         ProbeLimits {
             node: self.max_in_flight.get(),
@@ -82,7 +83,11 @@ impl FromSetting for TargetAllowList {
 fn rule_scope(section: &mut SectionReader<'_>) -> Scope {
     let scope = scope::read(section, ScopeKeys::ServiceClusters);
     if scope == Scope::default() {
-        section.problem("service", "one of namespace, group, service and cluster must be set; settings for all checks belong in [health]");
+        section.problem(
+            "service",
+            "one of namespace, group, service and cluster must be set; settings for \
+            all checks belong in [health]",
+        );
     }
     scope
 }

@@ -72,8 +72,8 @@ fn read_filter(section: &mut SectionReader<'_>) -> EventFilter {
     EventFilter { kinds, scope: scope::read(section, ScopeKeys::Lists), metadata_keys }
 }
 
-/// Returns the interval that keeps a chat format of `webhook` below the rate limit of its service. A plugin has no
-/// state between calls, so it cannot pace itself.
+/// Returns the interval that keeps a chat format of `webhook` below the rate limit of its service.
+/// A plugin has no state between calls, so it cannot pace itself.
 fn default_min_interval(plugin: &str, settings: &plugin::Settings) -> Duration {
     match (plugin, settings.get("format").map(String::as_str)) {
         // They accept 20 messages a minute. The margin covers restarts and changes of the delivering member.

@@ -227,8 +227,8 @@ fn environment_without_file() -> Vec<(String, String)> {
     variables
 }
 
-/// Returns the data directory that [`Settings::discover`] would, but disregards invalid settings and everything
-/// from a syntax error on. Returns `None` if the file is unreadable.
+/// Returns the data directory that [`Settings::discover`] would, but disregards invalid settings and
+/// everything from a syntax error on. Returns `None` if the file is unreadable.
 pub fn discover_data_dir(file: Option<&Path>) -> Option<PathBuf> {
     let ignored = ReadDiagnostics::default();
     let Some(file) = file.map(Path::to_owned).or_else(default_file) else {
@@ -349,7 +349,8 @@ impl Settings {
         };
         settings.hints.extend(settings.misspelled_variables(&variables, diagnostics));
         if settings.is_clustered() && settings.cluster.previous_secret.is_some() {
-            let hint = "cluster.previous-secret admits any node that has the old secret; remove it once all members have the new one";
+            let hint = "cluster.previous-secret admits any node that has the old secret; remove it once all \
+                        members have the new one";
             settings.hints.push(hint.to_owned());
         }
         if settings.is_clustered() && settings.plugins.unsigned == Some(UnsignedPolicy::Allow) {

@@ -24,7 +24,8 @@ pub(super) fn property_of_variable(name: &str) -> Option<(&'static str, &'static
     RENAMED.iter().copied().find(|(property, _)| is_spelling_of(name, property))
 }
 
-/// Properties that have a counterpart. Source: Nacos `application.properties` and the docker image's variables.
+/// Properties that have a counterpart.
+/// Source: Nacos `application.properties` and the docker image's variables.
 const RENAMED: &[(&str, &str)] = &[
     ("server.port", "write http.bind = \"IP:PORT\""),
     ("nacos.server.main.port", "write http.bind = \"IP:PORT\""),
@@ -56,7 +57,8 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.core.auth.default.token.expire.seconds", "write access.token-ttl = \"5h\""),
     (
         "nacos.core.auth.plugin.nacos.token.secret.key",
-        "the cluster generates its own token signing key; to accept Nacos's tokens during a migration, write access.nacos-token-secret",
+        "the cluster generates its own token signing key; to accept Nacos's tokens during a migration, write \
+         access.nacos-token-secret",
     ),
     (
         "nacos.core.auth.system.type",

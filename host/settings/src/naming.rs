@@ -16,10 +16,11 @@ pub struct NamingSettings {
     /// Delay from a change to its push; changes in between are coalesced. Source: Nacos
     /// `nacos.naming.push.pushTaskDelay`.
     pub push_delay: Duration,
-    /// The time after startup in which last-known instances are served, and lists that are empty only because no
-    /// client has re-registered are not pushed.
+    /// The time after startup in which last-known instances are served, and lists that are empty only because
+    /// no client has re-registered are not pushed.
     pub restart_hold: Duration,
-    /// The time for which the instances of a member's gRPC connections stay listed after it shut down or restarted.
+    /// The time for which the instances of a member's gRPC connections stay listed after it shut
+    /// down or restarted.
     pub reconnect_grace: Duration,
     /// The time for which a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Duration,

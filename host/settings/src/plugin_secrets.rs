@@ -76,8 +76,8 @@ struct LoadedSecret {
 #[derive(Debug)]
 pub struct SecretFileWatcher {
     store: SecretStore,
-    /// The result of the previous poll for each secret that differed from its loaded value; `None` if the file
-    /// was unreadable.
+    /// The result of the previous poll for each secret that differed from its loaded value; `None` if the
+    /// file was unreadable.
     differing: BTreeMap<String, Option<Secret>>,
 }
 
@@ -172,7 +172,8 @@ impl SecretStore {
         }
     }
 
-    /// Replaces the secrets with those of `other`, for all clones. Subsequent plugin calls use the new values.
+    /// Replaces the secrets with those of `other`, for all clones.
+    /// Subsequent plugin calls use the new values.
     pub fn copy_all(&self, other: &Self) {
         let loaded = other.all.load_full();
         self.update(|all| all.clone_from(&loaded));

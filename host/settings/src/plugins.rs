@@ -130,7 +130,13 @@ const MEMORY_RANGE: RangeInclusive<ByteSize> = ByteSize(64 << 10)..=ByteSize::mi
 /// CPU time is counted in ticks of 1 ms.
 const CPU_RANGE: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(60);
 
-words!(UnsignedPolicy { "deny" => UnsignedPolicy::Deny, "warn" => UnsignedPolicy::Warn, "allow" => UnsignedPolicy::Allow });
+words!(
+    UnsignedPolicy {
+        "deny" => UnsignedPolicy::Deny,
+        "warn" => UnsignedPolicy::Warn,
+        "allow" => UnsignedPolicy::Allow,
+    }
+);
 
 impl FromSetting for Vec<TrustKey> {
     const IS_LIST: bool = true;
@@ -265,7 +271,9 @@ pub enum FilterPolicy {
     Last,
 }
 
-words!(FilterPolicy { "all" => FilterPolicy::All, "none" => FilterPolicy::None, "last" => FilterPolicy::Last });
+words!(
+    FilterPolicy { "all" => FilterPolicy::All, "none" => FilterPolicy::None, "last" => FilterPolicy::Last }
+);
 
 impl FilterPolicy {
     /// Parses the name used in the settings.

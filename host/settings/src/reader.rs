@@ -212,7 +212,8 @@ impl<'a> SectionReader<'a> {
         scopes.push(RuleScope { rule: format!("{prefix}{position}"), target, scope: scope.clone() });
     }
 
-    /// Records a problem with a value that parsed but is invalid. It is located at the section if `key` is unset.
+    /// Records a problem with a value that parsed but is invalid.
+    /// It is located at the section if `key` is unset.
     pub(super) fn problem(&self, key: &str, message: impl Into<String>) {
         let location = self.key_locations.get(key).or(self.location.as_ref());
         self.diagnostics.problem(location.cloned(), self.key(key), message);

@@ -15,7 +15,8 @@ const RENAMED: [(&str, &str, &str); 7] = [
 
 /// Moves values from former keys to the current ones.
 ///
-/// An environment variable overrides the file under either name. Setting both names in the same source is an error.
+/// An environment variable overrides the file under either name.
+/// Setting both names in the same source is an error.
 pub(super) fn normalize(root: &mut SettingTable) -> Vec<InvalidSetting> {
     let is_variable = |location: &SettingLocation| matches!(location, SettingLocation::Variable(_));
     let mut problems = Vec::new();

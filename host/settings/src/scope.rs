@@ -69,7 +69,8 @@ pub(super) fn read(section: &mut SectionReader<'_>, keys: ScopeKeys) -> Scope {
     scope
 }
 
-/// Parses `NAMESPACE:GROUP:config/DATA_ID` or `NAMESPACE:GROUP:*`, the form of a permission's resource, in the list `key`.
+/// Parses `NAMESPACE:GROUP:config/DATA_ID` or `NAMESPACE:GROUP:*`, the form of a permission's resource, in
+/// the list `key`.
 pub(super) fn parse(section: &SectionReader<'_>, key: &str, text: &str) -> Option<Scope> {
     let (namespace, rest) = text.split_once(':')?;
     let (group, data_id) = rest.split_once(":config/").or_else(|| Some((rest.strip_suffix(":*")?, "*")))?;

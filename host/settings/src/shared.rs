@@ -8,11 +8,11 @@ use std::fmt::Debug;
 impl Settings {
     /// Returns a digest of each setting that changes what a client gets from a member.
     ///
-    /// No secret is an input, since a digest of a weak one can be reversed by guessing. Checks and hooks may have
-    /// literal credentials among their plugin's settings, so only the names of those count.
+    /// No secret is an input, since a digest of a weak one can be reversed by guessing. Checks and hooks may
+    /// have literal credentials among their plugin's settings, so only the names of those count.
     ///
-    /// Members compare the keys that they have in common. If a release changes how a value is formatted, it must
-    /// change the key too.
+    /// Members compare the keys that they have in common.
+    /// If a release changes how a value is formatted, it must change the key too.
     pub fn shared_digests(&self) -> BTreeMap<String, u64> {
         let Self { access, naming, config, health, plugins, .. } = self;
         let checks = health.rules.checks().iter().map(|(name, check)| {

@@ -200,7 +200,12 @@ macro_rules! whole_numbers {
         }
     )*};
 }
-whole_numbers!(u16: "a whole number from 0 to 65535", u32: "a whole number", u64: "a whole number", usize: "a whole number");
+whole_numbers!(
+    u16: "a whole number from 0 to 65535",
+    u32: "a whole number",
+    u64: "a whole number",
+    usize: "a whole number"
+);
 
 macro_rules! counts {
     ($($type:ty),*) => {$(

@@ -1,7 +1,7 @@
 //! Decodes the escapes of strings that a parser has accepted.
 
-/// Decodes the `digits` hexadecimal digits at the start of `text`, and a second `\u` escape if they are half of a
-/// surrogate pair. Returns the character and the rest.
+/// Decodes the `digits` hexadecimal digits at the start of `text`, and a second `\u` escape if they are half
+/// of a surrogate pair. Returns the character and the rest.
 pub(crate) fn code_point(text: &str, digits: usize) -> (char, &str) {
     fn hex(text: &str, digits: usize) -> Option<(u32, &str)> {
         let (digits, rest) = text.split_at_checked(digits)?;

@@ -1,4 +1,5 @@
-//! Turns the parsed items into nodes: expands aliases and merge keys, resolves scalars, and nests dotted keys.
+//! Turns the parsed items into nodes: expands aliases and merge keys, resolves scalars, and
+//! nests dotted keys.
 
 use crate::Format;
 use crate::budget::Budget;
@@ -203,7 +204,8 @@ impl<'a> Expansion<'a> {
     }
 }
 
-/// Returns the name of a key without quotes. Spring resolves it like a value, so `on` is `true`, and `1.5` does not nest.
+/// Returns the name of a key without quotes.
+/// Spring resolves it like a value, so `on` is `true`, and `1.5` does not nest.
 fn typed_key(text: &str) -> Cow<'_, str> {
     match scalar::java_text(text) {
         Some(resolved) if resolved.contains(['.', '-']) => format!("[{resolved}]").into(),

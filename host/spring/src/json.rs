@@ -1,7 +1,7 @@
 //! JSON as Spring Cloud Alibaba reads it: a byte order mark and comments are allowed.
 //!
-//! It also ignores whatever follows a top-level object, and so does the syntax check. A reader of values does not, since
-//! one brace too many would hide the rest of them.
+//! It also ignores whatever follows a top-level object, and so does the syntax check.
+//! A reader of values does not, since one brace too many would hide the rest of them.
 
 use crate::error::{ParseResult, fail};
 use crate::escape::unescape;

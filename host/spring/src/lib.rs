@@ -1,10 +1,11 @@
 //! Reads YAML, properties and JSON as Spring does, for the node and for the plugin `json-schema`.
 //!
-//! Each format has one parser. [`check`] runs it without building anything. [`read_plain`] returns the documents as they
-//! are written, and [`read_profiles`] the values that Spring binds. Aliases, profiles and placeholders all draw on a fixed
-//! budget, so no content takes more than O(n log n) time or linear memory.
+//! Each format has one parser. [`check`] runs it without building anything. [`read_plain`] returns the
+//! documents as they are written, and [`read_profiles`] the values that Spring binds. Aliases, profiles and
+//! placeholders all draw on a fixed budget, so no content takes more than O(n log n) time or linear memory.
 //!
-//! The tests are those of the two users. `tests/tests/java_parsers` compares both with Spring's parsers and binder.
+//! The tests are those of the two users.
+//! `tests/tests/java_parsers` compares both with Spring's parsers and binder.
 
 mod budget;
 mod error;
@@ -31,8 +32,8 @@ pub use scalar::parse_number;
 use expand::Style;
 use tree::Tree;
 
-/// Maximum number of keys, attributes, anchors or entities that a syntax check tracks per table. Errors among later
-/// ones are not detected.
+/// Maximum number of keys, attributes, anchors or entities that a syntax check tracks per table.
+/// Errors among later ones are not detected.
 pub const MAX_TRACKED_NAMES: usize = 50_000;
 
 /// A format that Spring reads.
@@ -47,7 +48,8 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the format of a configuration. Applications go by the extension, whatever type the publisher chose.
+    /// Returns the format of a configuration.
+    /// Applications go by the extension, whatever type the publisher chose.
     pub fn of(data_id: &str, type_name: &str) -> Option<Self> {
         let named = |name: &str| match name.to_ascii_lowercase().as_str() {
             "yaml" | "yml" => Some(Self::Yaml),
@@ -75,7 +77,8 @@ pub fn check(format: Format, text: &str) -> ParseResult {
     format.parse(text, &mut Tree::discarding())
 }
 
-/// Returns the documents with their keys as written. YAML has the scalars of version 1.2, and properties are text.
+/// Returns the documents with their keys as written.
+/// YAML has the scalars of version 1.2, and properties are text.
 ///
 /// # Errors
 /// Returns the first syntax error, or the limit that the content exceeds.

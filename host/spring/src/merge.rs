@@ -81,7 +81,8 @@ pub(crate) fn merge(nodes: &[&Node], budget: &mut Budget) -> Result<Node, Conten
     Ok(node)
 }
 
-/// Returns the scalar among `nodes` that counts: in the last document that has one, the last of each spelling.
+/// Returns the scalar among `nodes` that counts: in the last document that has one, the last
+/// of each spelling.
 fn own_value(nodes: &[&Node]) -> Option<Node> {
     let scalars: Vec<_> = nodes.iter().copied().filter(|node| !is_collection(node)).collect();
     let mut spellings = BTreeSet::new();

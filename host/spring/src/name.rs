@@ -20,8 +20,9 @@ pub fn elements(mut rest: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Returns the form in which an element is compared: `pool-size`, `poolSize` and `POOL_SIZE` are all `poolsize`, and
-/// text in brackets stays as it is. Unlike Spring, it keeps letters outside ASCII, and an element without any letter.
+/// Returns the form in which an element is compared: `pool-size`, `poolSize` and `POOL_SIZE` are all
+/// `poolsize`, and text in brackets stays as it is. Unlike Spring, it keeps letters outside ASCII, and an
+/// element without any letter.
 pub fn canonical(element: &str) -> String {
     let key = match element.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(exact) => exact.to_owned(),

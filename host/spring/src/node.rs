@@ -15,7 +15,8 @@ pub struct Node {
     pub name: String,
     /// The value.
     pub value: Value,
-    /// Whether the text stands for a number or a boolean of YAML or JSON, which Spring converts by other rules.
+    /// Whether the text stands for a number or a boolean of YAML or JSON, which Spring converts
+    /// by other rules.
     pub is_typed: bool,
     /// The spelling of such a value if it differs from the text, as `off` does from `false`.
     pub written: Option<Box<str>>,
@@ -39,7 +40,8 @@ pub enum Value {
     Text(String),
     /// Items in order.
     List(Vec<Node>),
-    /// Entries in the order of their keys. Spring allows a key both a value and children; that value has the empty key.
+    /// Entries in the order of their keys.
+    /// Spring allows a key both a value and children; that value has the empty key.
     Map(Vec<Node>),
     /// Text with a placeholder that only the application can resolve.
     Unknown(String),
@@ -74,8 +76,8 @@ impl Node {
         children.binary_search_by(|child| compare_keys(&child.key, key)).ok().map(|index| &children[index])
     }
 
-    /// Follows a name such as `db.hosts[0]`, in any spelling, as far as it exists. Returns the last node, and whether
-    /// it has the whole name.
+    /// Follows a name such as `db.hosts[0]`, in any spelling, as far as it exists.
+    /// Returns the last node, and whether it has the whole name.
     pub fn follow(&self, name: &str) -> (&Self, bool) {
         let mut node = self;
         for element in elements(name) {

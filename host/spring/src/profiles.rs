@@ -10,7 +10,8 @@ use crate::placeholders;
 const MAX_PROFILES: usize = 100;
 /// Approximate memory of the values of all profiles together. Only one exists at a time.
 const MAX_BYTES: usize = 96 << 20;
-/// The keys that make a document conditional, and the prefix of their terms. `spring.profiles` is from before Spring Boot 2.4.
+/// The keys that make a document conditional, and the prefix of their terms.
+/// `spring.profiles` is from before Spring Boot 2.4.
 const CONDITIONS: [(&str, &str); 3] = [
     ("spring.config.activate.on-profile", ""),
     ("spring.profiles", ""),
@@ -28,7 +29,8 @@ pub struct Profile {
     pub root: Node,
 }
 
-/// Alternatives, each a list of terms such as `prod` or `!eu` that must all hold. Without any, it always holds.
+/// Alternatives, each a list of terms such as `prod` or `!eu` that must all hold.
+/// Without any, it always holds.
 type Condition = Vec<Vec<String>>;
 
 fn condition(document: &Node, budget: &mut Budget) -> Result<Condition, ContentSyntaxError> {
@@ -64,7 +66,8 @@ fn holds(condition: &Condition, active: &[String]) -> bool {
     condition.is_empty() || condition.iter().any(|terms| terms.iter().all(term_holds))
 }
 
-/// Returns the documents without a condition, and then those of the fewest profiles that satisfy each alternative.
+/// Returns the documents without a condition, and then those of the fewest profiles that
+/// satisfy each alternative.
 pub(crate) fn profiles(
     mut documents: Vec<Node>,
 ) -> Result<impl Iterator<Item = Result<Profile, ContentSyntaxError>>, ContentSyntaxError> {

@@ -1,4 +1,5 @@
-//! Properties as `java.util.Properties.load` reads them. It fails only at a `\u` without four hexadecimal digits.
+//! Properties as `java.util.Properties.load` reads them.
+//! It fails only at a `\u` without four hexadecimal digits.
 //!
 //! Spring Boot adds documents, which `#---` separates.
 
@@ -67,7 +68,8 @@ struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    /// Spring Boot takes `#---` for a comment if one is on the line before it, or follows it before the next key.
+    /// Spring Boot takes `#---` for a comment if one is on the line before it, or follows it before
+    /// the next key.
     fn comment(&mut self, line: &str, offset: usize) {
         let first = line.trim_start_matches(BLANKS).chars().next();
         if matches!(line.trim_ascii_end(), "#---" | "!---") && first != self.last_comment {

@@ -36,7 +36,8 @@ pub(crate) fn core(text: &str) -> Value {
     }
 }
 
-/// Returns Java's text for a boolean or number of YAML 1.1, which includes those of JSON. Spring does not resolve dates.
+/// Returns Java's text for a boolean or number of YAML 1.1, which includes those of JSON. Spring does not
+/// resolve dates.
 pub(crate) fn java_text(text: &str) -> Option<String> {
     if let Some(value) = boolean(text) {
         return Some(value.to_string());

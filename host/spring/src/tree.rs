@@ -20,7 +20,8 @@ pub(crate) enum Kind {
     Recursion,
 }
 
-/// A stack of finished items, which in the end holds the documents. A collection takes its children from the top.
+/// A stack of finished items, which in the end holds the documents.
+/// A collection takes its children from the top.
 pub(crate) struct Tree {
     is_building: bool,
     pub(crate) items: Vec<Item>,

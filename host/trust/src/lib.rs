@@ -1,8 +1,8 @@
 //! Plugin signatures and trust policy.
 //!
-//! A signature covers a [`PackageStatement`]: the digests of the component and of the manifest's exact bytes, so the
-//! node enforces what was signed. Every plugin that is not bundled must pass [`TrustPolicy::admit`] before it is
-//! compiled. Bundled plugins need no signature.
+//! A signature covers a [`PackageStatement`]: the digests of the component and of the manifest's exact bytes,
+//! so the node enforces what was signed. Every plugin that is not bundled must pass [`TrustPolicy::admit`]
+//! before it is compiled. Bundled plugins need no signature.
 //!
 //! - `key`: signing keys and signature verification
 //! - `statement`: the signed message

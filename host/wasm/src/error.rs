@@ -179,7 +179,10 @@ pub enum PluginError {
         is_own_limit: bool,
     },
     /// The plugin is quarantined after repeated faults.
-    #[error("{plugin}: quarantined for another {retry_in:?}{}", if *is_global { "" } else { ", for this service only" })]
+    #[error(
+        "{plugin}: quarantined for another {retry_in:?}{}",
+        if *is_global { "" } else { ", for this service only" }
+    )]
     Quarantined {
         /// Plugin name.
         plugin: String,

@@ -1,4 +1,5 @@
-//! The verdicts of a health check for simulated faults of its target, which show an author the failure branches.
+//! The verdicts of a health check for simulated faults of its target, which show an author
+//! the failure branches.
 
 use crate::clock_random::{nanos, wall_time};
 use crate::error::PluginError;
@@ -36,8 +37,9 @@ pub struct FaultVerdict {
 }
 
 impl PluginVersion {
-    /// Runs a check against each simulated fault. Nothing is sent, and the calls are not counted. The steps of a
-    /// `real` probe, if any, supply the response that is cut off, the certificate and the responses of other hosts.
+    /// Runs a check against each simulated fault. Nothing is sent, and the calls are not counted. The steps
+    /// of a `real` probe, if any, supply the response that is cut off, the certificate and the responses of
+    /// other hosts.
     ///
     /// # Errors
     /// Returns [`PluginError`] if this is not a health check, or the host is shutting down.

@@ -1,7 +1,7 @@
 //! Records the responses that one version of a plugin gets, so that another can be given the same.
 //!
-//! None of these calls is counted or leads to a quarantine. Round 0 runs in a new instance, so equal versions give equal
-//! results. Later rounds share an instance, as live calls do, and vary the guest's random bytes.
+//! None of these calls is counted or leads to a quarantine. Round 0 runs in a new instance, so equal versions
+//! give equal results. Later rounds share an instance, as live calls do, and vary the guest's random bytes.
 
 use crate::clock_random::{nanos, wall_time};
 use crate::error::PluginError;
@@ -25,8 +25,8 @@ use std::time::Duration;
 const STALLED_PROBES: u32 = 12;
 const STALLED_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The result of a call, and the responses that it got. `None` if a recording does not answer the version's requests,
-/// or an endpoint timed out.
+/// The result of a call, and the responses that it got.
+/// `None` if a recording does not answer the version's requests, or an endpoint timed out.
 pub type RecordedCall<T> = Option<(Result<T, PluginError>, Recording)>;
 
 /// The responses of a target or a source during one call.
@@ -55,14 +55,15 @@ impl Recording {
         Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), ..Self::default() }
     }
 
-    /// Returns whether it may hold a credential: one that was issued for a secret, or read from a file for a request.
+    /// Returns whether it may hold a credential: one that was issued for a secret, or read from a file
+    /// for a request.
     pub fn is_confidential(&self) -> bool {
         let has = |call: &str| self.steps.iter().any(|step| step.call == call);
         self.withheld || (has("files.read") && has("fetch.send"))
     }
 
-    /// Keeps only the responses, which any request then gets in their order. That suits a failure, which is one
-    /// whatever is asked.
+    /// Keeps only the responses, which any request then gets in their order.
+    /// That suits a failure, which is one whatever is asked.
     #[must_use]
     pub fn into_lenient(mut self) -> Self {
         self.steps.retain(|step| match step.call.as_str() {
@@ -92,7 +93,8 @@ impl Recording {
         fault.affects(&faulty.steps).then(|| faulty.into_lenient())
     }
 
-    /// Returns this recording with an empty response of `status` to every HTTP request, or `None` if it has none.
+    /// Returns this recording with an empty response of `status` to every HTTP request, or `None` if
+    /// it has none.
     pub fn with_status(&self, status: u16) -> Option<Self> {
         let mut changed = self.clone().into_lenient();
         let requests = changed.steps.iter_mut().filter(|step| step.call == "fetch.send");
@@ -135,8 +137,8 @@ impl Recording {
 }
 
 impl PluginVersion {
-    /// Runs a check against `responses`, with their state and date. Without any, it probes the target on a new
-    /// connection.
+    /// Runs a check against `responses`, with their state and date.
+    /// Without any, it probes the target on a new connection.
     pub fn check_recorded<'a>(
         &'a self,
         call: CheckCall,

@@ -43,8 +43,8 @@ pub enum LiveCall {
 pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
     pub trace: CallTrace,
-    /// The result as a node would count it. It differs from the end of the trace if a health check failed after
-    /// a denial or at an address of a name, or if it has a token, which the trace masks.
+    /// The result as a node would count it. It differs from the end of the trace if a health check failed
+    /// after a denial or at an address of a name, or if it has a token, which the trace masks.
     pub outcome: TraceEnd,
     /// The message of a node's verdict, if a health check ended with [`TraceEnd::TimedOut`].
     pub timeout_message: Option<String>,
@@ -436,9 +436,13 @@ fn encode_members(output: &LookupResponse) -> Value {
         LookupResponse::Changed { members, cookie, next, .. } => {
             let members: Vec<Value> = members
                 .iter()
-                .map(
-                    |member| json!({"address": member.address, "port": member.port, "metadata": member.metadata}),
-                )
+                .map(|member| {
+                    json!({
+                        "address": member.address,
+                        "port": member.port,
+                        "metadata": member.metadata,
+                    })
+                })
                 .collect();
             let cookie = TraceBytes(cookie.clone()).write();
             json!({"changed": {"members": members, "cookie": cookie, "next-ms": next.0}})

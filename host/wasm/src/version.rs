@@ -100,7 +100,8 @@ impl PluginVersion {
         })
     }
 
-    /// Passes a batch of events to this version. An endpoint that misses the deadline gives [`Delivery::Retry`].
+    /// Passes a batch of events to this version.
+    /// An endpoint that misses the deadline gives [`Delivery::Retry`].
     ///
     /// # Errors
     /// Returns [`PluginError`] if the call failed, or this is not a hook. The events may or may not have been

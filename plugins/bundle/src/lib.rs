@@ -13,8 +13,8 @@ pub struct BundledPlugin {
     pub manifest: &'static str,
 }
 
-/// The descriptor that each plugin reports, as a JSON list. With it, a node can list and select a plugin that it
-/// has not compiled yet.
+/// The descriptor that each plugin reports, as a JSON list.
+/// With it, a node can list and select a plugin that it has not compiled yet.
 pub const DESCRIPTORS: &str = include_str!("../descriptors.json");
 
 static PLUGINS: &[BundledPlugin] = include!(concat!(env!("OUT_DIR"), "/bundled.rs"));

@@ -1,13 +1,14 @@
 //! Conditions on the response body.
 //!
-//! Messages never quote the body: a client that can set a check could otherwise read any page that the node can reach.
+//! Messages never quote the body: a client that can set a check could otherwise read any page that the
+//! node can reach.
 
 use muster_sdk::health_check::*;
 use regex_lite::{Regex, RegexBuilder};
 use serde_json::Value;
 
-/// A search costs up to the size of the compiled expression times the length of the text. These limits keep it
-/// within the plugin's CPU limit.
+/// A search costs up to the size of the compiled expression times the length of the text.
+/// These limits keep it within the plugin's CPU limit.
 const MAX_REGEX_BYTES: usize = 16 << 10;
 const MAX_SEARCHED_BYTES: usize = 8 << 10;
 

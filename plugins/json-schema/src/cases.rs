@@ -1,5 +1,5 @@
-//! Contents with their verdicts in the style `spring`. `tests/tests/java_parsers/binder.rs` includes this file, and checks
-//! that the plugin sees in each content the values that Spring binds.
+//! Contents with their verdicts in the style `spring`. `tests/tests/java_parsers/binder.rs` includes this
+//! file, and checks that the plugin sees in each content the values that Spring binds.
 
 /// Returns a schema for the keys below `db`, with more keywords.
 macro_rules! db {
@@ -67,7 +67,8 @@ pub(super) const CASES: &[(&str, &str, &str, &str)] = &[
     (
         "yaml",
         REQUIRED,
-        "db:\n  pool-size: 5\n---\nspring.config.activate.on-profile: dev\ndb:\n  url: jdbc:mysql://d\n---\nspring.config.activate.on-profile: prod\ndb:\n  url: jdbc:mysql://p\n",
+        "db:\n  pool-size: 5\n---\nspring.config.activate.on-profile: dev\ndb:\n  url: jdbc:mysql://d\n---\n\
+         spring.config.activate.on-profile: prod\ndb:\n  url: jdbc:mysql://p\n",
         "",
     ),
     ("yaml", REQUIRED, "server:\n  port: 1\n---\ndb:\n  url: jdbc:mysql://d\n---\nother: 1\n", ""),

@@ -50,7 +50,8 @@ pub(crate) fn convert(node: &Node, name: &str) -> Option<Value> {
     })
 }
 
-/// Parses like Spring's `NumberUtils`, which skips white space. Java also reads the full-width digits of Chinese input methods.
+/// Parses like Spring's `NumberUtils`, which skips white space.
+/// Java also reads the full-width digits of Chinese input methods.
 fn parse_integer(text: &str) -> Option<f64> {
     let to_ascii =
         |c| if let '０'..='９' = c { char::from(b'0' + (c as u32 - '０' as u32) as u8) } else { c };

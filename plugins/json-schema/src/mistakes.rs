@@ -3,11 +3,12 @@
 use crate::rules::{Rule, SchemaId};
 use crate::schema::Schema;
 
-/// The keywords whose loss would let wrong content pass. `if` and `not` are too short to tell a typo from another word.
-const ASSERTIONS: &str = "$ref type enum const minimum maximum exclusiveMinimum exclusiveMaximum multipleOf minLength \
-    maxLength pattern items prefixItems additionalItems minItems maxItems uniqueItems contains minContains maxContains \
-    properties patternProperties additionalProperties propertyNames minProperties maxProperties required dependencies \
-    dependentRequired dependentSchemas allOf anyOf oneOf then else";
+/// The keywords whose loss would let wrong content pass.
+/// `if` and `not` are too short to tell a typo from another word.
+const ASSERTIONS: &str = "$ref type enum const minimum maximum exclusiveMinimum exclusiveMaximum multipleOf \
+    minLength maxLength pattern items prefixItems additionalItems minItems maxItems uniqueItems contains \
+    minContains maxContains properties patternProperties additionalProperties propertyNames minProperties \
+    maxProperties required dependencies dependentRequired dependentSchemas allOf anyOf oneOf then else";
 
 /// Returns the first mistake. Other unknown keywords are annotations, as the standard says.
 pub(crate) fn find(schema: &Schema<'_>) -> Option<String> {
@@ -27,7 +28,8 @@ fn meant_keyword(word: &str) -> Option<&'static str> {
     ASSERTIONS.split(' ').find(is_meant)
 }
 
-/// Returns whether at most `edits` insertions, deletions, replacements or swaps make the words equal but for case.
+/// Returns whether at most `edits` insertions, deletions, replacements or swaps make the words equal
+/// but for case.
 fn is_within(a: &[u8], b: &[u8], edits: usize) -> bool {
     let same = a.iter().zip(b).take_while(|(a, b)| a.eq_ignore_ascii_case(b)).count();
     let a = &a[same..];

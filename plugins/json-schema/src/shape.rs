@@ -1,4 +1,5 @@
-//! Infers what kind of value a subschema describes. Spring binds the same keys differently to different types.
+//! Infers what kind of value a subschema describes.
+//! Spring binds the same keys differently to different types.
 
 use crate::rules::{Measure, Rule, SchemaId, Subschema};
 use muster_spring::{MAX_DEPTH, Value};

@@ -72,7 +72,8 @@ impl MemberLookup for Kubernetes {
             let namespace = settings.text("namespace");
             let service = settings.text("service");
             return Err(Fault::internal(format!(
-                "no {address_type} EndpointSlice of the service {namespace}/{service}; check `kubectl -n {namespace} get endpointslices`"
+                "no {address_type} EndpointSlice of the service {namespace}/{service}; check \
+                 `kubectl -n {namespace} get endpointslices`"
             )));
         }
         // A pod may be in two slices while they are rebalanced.
@@ -94,7 +95,8 @@ fn list_slices(settings: &Settings, sources: &impl Sources) -> Result<Value, Fau
     let namespace = settings.text("namespace");
     let service = settings.text("service");
     let path = format!(
-        "{}/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{service}",
+        "{}/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices\
+         ?labelSelector=kubernetes.io%2Fservice-name%3D{service}",
         base_path(settings)?
     );
     let timeout = settings.millis("timeout")?.unwrap_or(Duration::from_secs(3));

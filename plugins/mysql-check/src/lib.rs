@@ -49,7 +49,8 @@ impl HealthCheck for MySql {
         .setting(Setting::choice(
             "mode",
             &["master", "any", "nacos"],
-            "verdict rules (`any` also passes replicas); defaults to `nacos` if cmd is set, otherwise to `master`",
+            "verdict rules (`any` also passes replicas); defaults to `nacos` if cmd is set, otherwise to \
+             `master`",
         ))
         .setting(
             Setting::choice(
@@ -69,12 +70,7 @@ impl HealthCheck for MySql {
             )
             .default("false"),
         )
-        .setting(Setting::integer(
-            "connect-timeout",
-            1,
-            60_000,
-            "TCP connect timeout in milliseconds",
-        ))
+        .setting(Setting::integer("connect-timeout", 1, 60_000, "TCP connect timeout in milliseconds"))
         .setting(Setting::integer("max-lag", 0, i32::MAX, "seconds that a replica may lag"))
         .setting(
             Setting::choice(
@@ -83,7 +79,9 @@ impl HealthCheck for MySql {
                 "how to treat a server that replicates and accepts writes",
             )
             .default("warn"),
-        ).setting(comparison::query_setting()).setting(comparison::expect_setting())
+        )
+        .setting(comparison::query_setting())
+        .setting(comparison::expect_setting())
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {

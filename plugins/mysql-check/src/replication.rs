@@ -52,7 +52,8 @@ impl Replication {
     }
 }
 
-/// Returns the statement that lists all channels. MySQL renamed it in 8.0.22, and dropped the old name in 8.4.
+/// Returns the statement that lists all channels.
+/// MySQL renamed it in 8.0.22, and dropped the old name in 8.4.
 pub(crate) fn statement(version: &str) -> &'static str {
     let numbers: Vec<u32> = version.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
     if version.contains("MariaDB") {

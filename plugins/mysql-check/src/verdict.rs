@@ -6,8 +6,8 @@ use crate::options::{CheckOptions, VerdictMode};
 use crate::query::Rows;
 use muster_sdk::health_check::*;
 
-/// Returns the verdict for an error. One that says nothing about the server's health, such as a wrong password
-/// or too many connections, is inconclusive, except in `nacos` mode.
+/// Returns the verdict for an error. One that says nothing about the server's health, such as a wrong
+/// password or too many connections, is inconclusive, except in `nacos` mode.
 pub(crate) fn for_error(options: &CheckOptions<'_>, error: MySqlError) -> Verdict {
     let error = error.redact_password(options.password);
     let (outcome, code) = classify(&error);
@@ -26,8 +26,8 @@ fn explain_block(error: &MySqlError) -> Option<String> {
     let MySqlError::Login { code, .. } = error else { return None };
     let explanation = match code {
         1129 => {
-            "the server has blocked this member's address after unfinished handshakes, such as those of a TCP \
-             check; run `mysqladmin flush-hosts` on the server, and raise max_connect_errors"
+            "the server has blocked this member's address after unfinished handshakes, such as those of a \
+             TCP check; run `mysqladmin flush-hosts` on the server, and raise max_connect_errors"
         }
         // MySQL, MariaDB.
         3955 | 4150 => {

@@ -30,7 +30,10 @@ impl From<DialError> for Error {
 impl Error {
     /// Returns whether the server lacks something that a query uses, or denies it to the account.
     pub(crate) fn is_query_refused(&self) -> bool {
-        matches!(self, Self::Server { sqlstate, .. } if sqlstate == "42501" || UNSUPPORTED.contains(&&**sqlstate))
+        matches!(
+            self,
+            Self::Server { sqlstate, .. } if sqlstate == "42501" || UNSUPPORTED.contains(&&**sqlstate)
+        )
     }
 
     /// Blames the setting `query` for the errors that a mistake in it causes. They would otherwise fail all
@@ -67,8 +70,8 @@ impl Error {
     }
 }
 
-/// Returns the code that PostgreSQL has for an error. PgBouncer reports its own errors as protocol violations,
-/// and older versions also those that they forward, so only the message tells them apart.
+/// Returns the code that PostgreSQL has for an error. PgBouncer reports its own errors as protocol
+/// violations, and older versions also those that they forward, so only the message tells them apart.
 fn original_sqlstate<'a>(sqlstate: &'a str, message: &str) -> &'a str {
     const PROTOCOL_VIOLATION: &str = "08P01";
     const PHRASES: [(&str, &[&str]); 4] = [

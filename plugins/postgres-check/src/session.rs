@@ -78,7 +78,8 @@ impl<C: Connection> Session<C> {
         Ok(columns.map(|column| String::from_utf8_lossy(&column.unwrap_or_default()).into_owned()).collect())
     }
 
-    /// Like [`Self::query_row`], but returns `None` if the server lacks or denies something that the query uses.
+    /// Like [`Self::query_row`], but returns `None` if the server lacks or denies something that
+    /// the query uses.
     pub(crate) fn query_row_if_allowed(&mut self, sql: &str) -> Result<Option<Vec<String>>, Error> {
         match self.query_row(sql) {
             Err(error) if error.is_query_refused() => self.wait_until_ready().map(|()| None),

@@ -4,8 +4,8 @@ use crate::error::Error;
 use crate::session::Session;
 use muster_sdk::health_check::*;
 
-/// Returns whether the server is a replica, and whether it is Amazon Aurora, which would log an error for every
-/// [`REPLICATION_QUERY`]. A primary always returns the same row, so the host can cache its verdict.
+/// Returns whether the server is a replica, and whether it is Amazon Aurora, which would log an error for
+/// every [`REPLICATION_QUERY`]. A primary always returns the same row, so the host can cache its verdict.
 const ROLE_QUERY: &str = "SELECT pg_is_in_recovery(), to_regproc('aurora_version') IS NOT NULL";
 
 /// Returns whether the server is still a replica, whether it streams from a primary, and its lag in seconds.
@@ -19,8 +19,9 @@ const REPLICATION_QUERY: &str = "\
     END::bigint \
     FROM (SELECT EXISTS (SELECT FROM pg_stat_wal_receiver) AS streaming) s";
 
-/// Returns whether transactions are read-only, other than by a setting of the check's own account; and whether
-/// commits wait for a replica while none is connected. Only a privileged account could tell which ones are.
+/// Returns whether transactions are read-only, other than by a setting of the check's own account; and
+/// whether commits wait for a replica while none is connected. Only a privileged account could tell which
+/// ones are.
 const WRITE_QUERY: &str = "\
     SELECT current_setting('default_transaction_read_only')::bool AND EXISTS (SELECT FROM pg_settings \
         WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user')), \

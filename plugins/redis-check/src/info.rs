@@ -39,8 +39,8 @@ impl Info {
         self.0.lines().filter(|line| line.starts_with("db") && line.contains(":keys="))
     }
 
-    /// Returns whether the server is over its memory limit and has nothing to evict. Needs the sections `memory`
-    /// and `keyspace`.
+    /// Returns whether the server is over its memory limit and has nothing to evict.
+    /// Needs the sections `memory` and `keyspace`.
     pub(crate) fn is_out_of_memory(&self) -> bool {
         let number = |name| self.number(name).unwrap_or(0);
         let used = number("used_memory").saturating_sub(number("mem_not_counted_for_evict"));

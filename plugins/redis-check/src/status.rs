@@ -5,8 +5,8 @@ use crate::error::Error;
 use crate::info::Info;
 use muster_sdk::health_check::*;
 
-/// The commands that follow every `PING`. Their replies are short and change rarely, so the host can cache the
-/// verdict. Before Redis 7, `INFO` takes only one section.
+/// The commands that follow every `PING`. Their replies are short and change rarely, so the host can cache
+/// the verdict. Before Redis 7, `INFO` takes only one section.
 pub(crate) const COMMANDS: [&[&str]; 2] = [&["INFO", "replication"], &["INFO", "cluster"]];
 
 const NO_ROLE: &str = "the server does not report its role";

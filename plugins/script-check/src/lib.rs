@@ -127,7 +127,8 @@ fn engine() -> Engine {
     engine
 }
 
-/// Returns the instance as a map. It is loaded only now, because the host caches less for a probe that reads it.
+/// Returns the instance as a map.
+/// It is loaded only now, because the host caches less for a probe that reads it.
 fn target() -> Map {
     let Some(target) = PROBE.with_borrow(|probe| probe.target.clone()) else { return Map::new() };
     let metadata: Map =

@@ -1,7 +1,7 @@
 //! Keeps the secret from the script, which handles placeholders instead.
 //!
-//! They are replaced in what is sent. A target may repeat the secret, so messages and facts are redacted. What is
-//! received is not: a weak password may be an ordinary word of the response.
+//! They are replaced in what is sent. A target may repeat the secret, so messages and facts are redacted.
+//! What is received is not: a weak password may be an ordinary word of the response.
 
 use crate::{PROBE, ScriptResult};
 use base64::Engine as _;

@@ -16,7 +16,8 @@ pub(crate) enum Usage {
     Verdict,
     Dropped,
     /// It is dropped where even `false` can only be meant as a verdict: in an `if` without a final `else`, at
-    /// the end of the `catch` that ends the script, and in any branch of a script that ends with a plain pass.
+    /// the end of the `catch` that ends the script, and in any branch of a script that ends with
+    /// a plain pass.
     DroppedVerdict,
 }
 
@@ -79,7 +80,8 @@ fn walk_script(script: &AST, mut walk: Walk<'_>) -> AST {
     AST::new(statements, functions)
 }
 
-/// Returns whether the last statement is `true` or `passed()`, so that only earlier ones can report a failure.
+/// Returns whether the last statement is `true` or `passed()`, so that only earlier ones can
+/// report a failure.
 fn ends_with_pass(script: &AST) -> bool {
     let Some(Stmt::Expr(last) | Stmt::Return(Some(last), ..)) = script.statements().last() else {
         return false;

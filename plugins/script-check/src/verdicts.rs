@@ -1,4 +1,5 @@
-//! The verdicts and facts of a script. A failure of the target is thrown as a verdict, so a script can catch it.
+//! The verdicts and facts of a script.
+//! A failure of the target is thrown as a verdict, so a script can catch it.
 
 use crate::state::State;
 use crate::{PROBE, Probe, ScriptResult};

@@ -47,7 +47,8 @@ impl HealthCheck for Tcp {
 
 /// Sends `request`, and reads until the response contains `expected`. Either may be empty.
 ///
-/// The message never quotes the response: a client that can set a check could otherwise read any server's greeting.
+/// The message never quotes the response: a client that can set a check could otherwise read
+/// any server's greeting.
 fn converse(connection: &mut impl Connection, request: &str, expected: &str) -> Result<Verdict, DialError> {
     connection.write_all(request.as_bytes())?;
     let mut response = Vec::new();

@@ -62,8 +62,8 @@ impl EventHook for Webhook {
     }
 }
 
-/// Posts a batch. If a chat service refuses the message, posts its counts instead. Their text is harmless, so the
-/// second response shows whether an unknown error concerns the message or the bot.
+/// Posts a batch. If a chat service refuses the message, posts its counts instead. Their text is harmless, so
+/// the second response shows whether an unknown error concerns the message or the bot.
 fn post_batch(
     format: Format,
     events: &[Event],

@@ -18,10 +18,17 @@ fn hmac(key: &str, message: &str) -> Result<Vec<u8>, Fault> {
 fn event_json(event: &Event) -> Value {
     let fields: Map<_, _> =
         event.fields.iter().map(|(key, value)| (key.clone(), value.as_str().into())).collect();
-    json!({"id": event.id, "kind": event.kind, "at": event.time_ms as u64, "summary": event.summary, "fields": fields})
+    json!({
+        "id": event.id,
+        "kind": event.kind,
+        "at": event.time_ms as u64,
+        "summary": event.summary,
+        "fields": fields,
+    })
 }
 
-/// Returns the request for `events`, or for their counts after a `refusal`. `now` is the time since the Unix epoch.
+/// Returns the request for `events`, or for their counts after a `refusal`.
+/// `now` is the time since the Unix epoch.
 pub(crate) fn build(
     format: Format,
     events: &[Event],

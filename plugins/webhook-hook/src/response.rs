@@ -1,7 +1,8 @@
 //! Decides from a response whether a batch was delivered.
 //!
-//! Only a fault of the message itself drops it. A wrong token or URL is retried, because an operator can correct
-//! the secret while the node runs. The response body is never reported, since it may repeat the URL's token.
+//! Only a fault of the message itself drops it. A wrong token or URL is retried, because an operator can
+//! correct the secret while the node runs. The response body is never reported, since it may repeat the URL's
+//! token.
 
 use crate::format::Format;
 use muster_sdk::event_hook::{Delivery, Duration, FetchError, Response};

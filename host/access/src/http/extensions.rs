@@ -87,7 +87,8 @@ fn check(call: &Call<'_>, request: CheckAccess) -> Result<AccessDecision, ApiErr
             return Ok(AccessDecision { allowed: false, reason: DecisionReason::Expired, why, by: None });
         }
         let text = format!(
-            "user {name} not found; for an API key, use key:NAME, and for a person at a provider, oidc-group:NAME or ldap-group:NAME"
+            "user {name} not found; for an API key, use key:NAME, and for a person at a provider, \
+             oidc-group:NAME or ldap-group:NAME"
         );
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };

@@ -1,4 +1,5 @@
-//! `/v1/auth` and `/v3/auth`. Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
+//! `/v1/auth` and `/v3/auth`.
+//! Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
 
 use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::DEFAULT_ADMIN;

@@ -1,7 +1,7 @@
 //! `/v3/auth/oidc`: logs a browser or the CLI in at the OIDC provider.
 //!
-//! No member keeps a login's state, so each request may reach another. The state travels in a signed cookie, and the
-//! result for the CLI in a signed code, which is useless without the verifier that the CLI keeps.
+//! No member keeps a login's state, so each request may reach another. The state travels in a signed cookie,
+//! and the result for the CLI in a signed code, which is useless without the verifier that the CLI keeps.
 
 use super::nacos::token_reply_for;
 use super::{AccessControl, Call, page};

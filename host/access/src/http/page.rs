@@ -5,8 +5,9 @@ use http::{HeaderValue, StatusCode};
 use muster_protocols::http::reply::{self, HttpResponse};
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
-const STYLE: &str = ":root{color-scheme:light dark}body{font:16px/1.5 system-ui,sans-serif;max-width:40em;margin:15vh auto;\
-                     padding:0 1em;overflow-wrap:anywhere}code{display:block;padding:1em;border:1px solid;user-select:all}";
+const STYLE: &str = ":root{color-scheme:light dark}body{font:16px/1.5 \
+    system-ui,sans-serif;max-width:40em;margin:15vh auto;padding:0 \
+    1em;overflow-wrap:anywhere}code{display:block;padding:1em;border:1px solid;user-select:all}";
 
 /// Explains why a login failed, with a link to the console if its address is known.
 pub(super) fn failure(status: StatusCode, message: &str, console_url: Option<&str>) -> HttpResponse {
@@ -23,8 +24,10 @@ pub(super) fn code(account: &str, code: &str) -> HttpResponse {
     let account = escape(account);
     let code = escape(code);
     let body = format!(
-        r#"<p>Paste this code into <kbd>muster login --sso</kbd> within 2 minutes.</p><code id="code">{code}</code>
-<p><strong>If you did not run that command yourself, close this page.</strong> Whoever gets the code can act as {account}.</p>"#
+        "<p>Paste this code into <kbd>muster login --sso</kbd> within 2 minutes.</p>\
+         <code id=\"code\">{code}</code>\n\
+         <p><strong>If you did not run that command yourself, close this page.</strong> \
+         Whoever gets the code can act as {account}.</p>"
     );
     page(StatusCode::OK, "Sign in to the command line", &body)
 }
@@ -37,8 +40,9 @@ pub(super) fn redirect(location: HeaderValue) -> HttpResponse {
 
 fn page(status: StatusCode, title: &str, body: &str) -> HttpResponse {
     let html = format!(
-        r#"<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
-<title>{title} · Muster</title><style>{STYLE}</style><main><h1>{title}</h1>{body}</main></html>"#
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
+         <meta name=\"viewport\" content=\"width=device-width\">\n\
+         <title>{title} · Muster</title><style>{STYLE}</style><main><h1>{title}</h1>{body}</main></html>"
     );
     let mut response = private(reply::text(status, html));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/html;charset=UTF-8"));

@@ -42,7 +42,8 @@ async fn log_out(call: &Call<'_>) -> HttpResult {
         None => Ok(()),
     };
     if let Err(error) = &ended {
-        tracing::warn!(%error, "failed to replicate a logout; other members accept the token until it expires");
+        tracing::warn!(%error, "failed to replicate a logout; other members accept the token until it \
+            expires");
     }
     let mut reply = respond::<EndSession>(&EndedSession { revoked: ended.is_ok() })?;
     reply.headers_mut().extend(call.session_cookie("", 0).map(|cookie| (SET_COOKIE, cookie)));

@@ -61,8 +61,8 @@ impl ProviderGate {
         self.enter().await?.run(call).await
     }
 
-    /// Runs `probe`, which returns the ambiguous names of groups. Nothing else sets the status, because a login may fail
-    /// for one person's sake.
+    /// Runs `probe`, which returns the ambiguous names of groups.
+    /// Nothing else sets the status, because a login may fail for one person's sake.
     pub(super) async fn probe(
         &self,
         probe: impl Future<Output = Result<Vec<String>, ProviderError>>,

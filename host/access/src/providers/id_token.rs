@@ -1,6 +1,7 @@
 //! Verifies ID tokens (OpenID Connect Core 1.0, section 3.1.3.7) that are signed with RS256, PS256 or ES256.
 //!
-//! The header only selects among the provider's published keys. Keys and URLs that a token carries are ignored.
+//! The header only selects among the provider's published keys.
+//! Keys and URLs that a token carries are ignored.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

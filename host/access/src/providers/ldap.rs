@@ -1,4 +1,5 @@
-//! Looks up people in an LDAP directory: search for the entry, bind as it, and search for its groups (RFC 4511, 4513).
+//! Looks up people in an LDAP directory: search for the entry, bind as it, and search for its groups
+//! (RFC 4511, 4513).
 
 use super::gate::ProviderGate;
 use super::ldap_syntax::{any_group, enclose, fill, format_guid, is_reset, primary_group};
@@ -21,8 +22,9 @@ use tokio::time::timeout;
 /// Maximum number of groups of one person. Active Directory allows about 1,015.
 const MAX_GROUPS: usize = 2_000;
 const MAX_PASSWORD_BYTES: usize = 1_024;
-/// Result codes of a bind that concern the account: constraintViolation, noSuchObject, inappropriateAuthentication,
-/// invalidCredentials, insufficientAccessRights and unwillingToPerform. Servers differ in which means "locked".
+/// Result codes of a bind that concern the account: constraintViolation, noSuchObject,
+/// inappropriateAuthentication, invalidCredentials, insufficientAccessRights and unwillingToPerform. Servers
+/// differ in which means "locked".
 const REFUSALS: [u32; 6] = [19, 32, 48, 49, 50, 53];
 const SIZE_LIMIT_EXCEEDED: u32 = 4;
 /// The control that asks a bind for the state of the password.
@@ -45,7 +47,8 @@ impl LdapClient {
         Self { gate, settings, tls, secrets, preferred: AtomicUsize::new(0) }
     }
 
-    /// Tries what can be tried without a person, and sets the status. Returns those of `short_names` that several groups have.
+    /// Tries what can be tried without a person, and sets the status.
+    /// Returns those of `short_names` that several groups have.
     pub(crate) async fn probe(
         &self,
         short_names: &[String],
@@ -60,7 +63,8 @@ impl LdapClient {
         name.split_once('\\').filter(|_| has_domains()).map_or(name, |(_, name)| name)
     }
 
-    /// Returns the person `name`. Only with a `password` is that a login. `short_names` are the groups' `cn` that have a role.
+    /// Returns the person `name`. Only with a `password` is that a login.
+    /// `short_names` are the groups' `cn` that have a role.
     pub(crate) async fn look_up(
         &self,
         name: &str,
@@ -167,7 +171,8 @@ impl LdapClient {
         let groups = search(ldap, &self.settings.group_base, filter, &["cn"], MAX_GROUPS).await;
         groups.map_err(failed("the search for groups", "group-base"))?.ok_or_else(|| {
             Unavailable(format!(
-                "a search finds more groups than {MAX_GROUPS}, or than the server returns; narrow group-base or group-filter"
+                "a search finds more groups than {MAX_GROUPS}, or than the server returns; narrow group-base \
+                 or group-filter"
             ))
         })
     }
@@ -274,7 +279,8 @@ fn has_name(group: &SearchEntry, name: &str) -> bool {
 }
 
 async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), ProviderError> {
-    // A bind without a password succeeds as anonymous (RFC 4513, 5.1.2), and some servers end a password at a NUL.
+    // A bind without a password succeeds as anonymous (RFC 4513, 5.1.2), and some servers end a password
+    // at a NUL.
     if password.trim().is_empty() || password.contains('\0') || password.len() > MAX_PASSWORD_BYTES {
         return Err(Refused("the password is blank or invalid".into()));
     }
@@ -293,7 +299,8 @@ async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), Prov
     }
 }
 
-/// Returns the entries that match, or `None` if there are more than `max` or than the server returns. Referrals are not followed.
+/// Returns the entries that match, or `None` if there are more than `max` or than the server returns.
+/// Referrals are not followed.
 async fn search(
     ldap: &mut Ldap,
     base: &str,

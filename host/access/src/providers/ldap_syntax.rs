@@ -2,7 +2,8 @@
 
 use ldap3::ldap_escape;
 
-/// Replaces `{name}` and `{dn}` in a filter with escaped values, which are not searched for placeholders in turn.
+/// Replaces `{name}` and `{dn}` in a filter with escaped values, which are not searched for
+/// placeholders in turn.
 pub(super) fn fill(filter: &str, name: &str, dn: &str) -> String {
     let parts = filter.split("{name}").map(|part| part.replace("{dn}", &ldap_escape(dn)));
     parts.collect::<Vec<_>>().join(&ldap_escape(name))
@@ -13,7 +14,8 @@ pub(super) fn enclose(filter: &str) -> String {
     if filter.starts_with('(') { filter.into() } else { format!("({filter})") }
 }
 
-/// Turns the filter for one person's groups into a filter for all groups. The classes find those that are empty.
+/// Turns the filter for one person's groups into a filter for all groups.
+/// The classes find those that are empty.
 pub(super) fn any_group(group_filter: &str) -> String {
     let widen = |part: &str| match part.split_once(')') {
         Some((item, rest)) if item.contains("{dn}") || item.contains("{name}") => {
@@ -26,14 +28,16 @@ pub(super) fn any_group(group_filter: &str) -> String {
     enclose(group_filter).split('(').map(widen).collect::<Vec<_>>().join("(")
 }
 
-/// Returns the filter for the group `rid` in the domain of `sid`. Active Directory lists no members of a primary group.
+/// Returns the filter for the group `rid` in the domain of `sid`.
+/// Active Directory lists no members of a primary group.
 pub(super) fn primary_group(sid: &[u8], rid: u32) -> Option<String> {
     let (domain, _) = sid.split_last_chunk::<4>()?;
     let bytes: Vec<_> = domain.iter().chain(&rid.to_le_bytes()).map(|byte| format!("\\{byte:02x}")).collect();
     Some(format!("(objectSid={})", bytes.concat()))
 }
 
-/// Returns a form of a group's DN in which case and the spaces around its parts do not count, or `None` for a short name.
+/// Returns a form of a group's DN in which case and the spaces around its parts do not count, or `None` for
+/// a short name.
 pub(crate) fn normalize_dn(name: &str) -> Option<String> {
     let name = name.to_lowercase().replace(r"\\", r"\5c").replace(r"\,", r"\2c").replace(r"\ ", r"\20");
     let part =
@@ -49,7 +53,8 @@ pub(super) fn format_guid(bytes: &[u8]) -> Option<String> {
     Some(parts.map(hex::encode).join("-"))
 }
 
-/// Returns whether a password policy response has the error `changeAfterReset` (draft-behera-ldap-password-policy, 6.2).
+/// Returns whether a password policy response has the error `changeAfterReset`
+/// (draft-behera-ldap-password-policy, 6.2).
 pub(super) fn is_reset(response: &[u8]) -> bool {
     let error = match response {
         [0x30, _, 0xa0, warning_bytes, rest @ ..] => rest.get(usize::from(*warning_bytes)..),

@@ -1,4 +1,5 @@
-//! Clients of the identity providers. They find out who a person is; the rest of the crate decides what that allows.
+//! Clients of the identity providers.
+//! They find out who a person is; the rest of the crate decides what that allows.
 
 mod gate;
 pub mod id_token;

@@ -1,6 +1,7 @@
 //! The client of an OpenID Connect provider: the authorization code flow with PKCE (RFC 7636).
 //!
-//! Nothing is cached. Logins are rare, and each reads the provider's metadata and keys, so a rotation applies at once.
+//! Nothing is cached.
+//! Logins are rare, and each reads the provider's metadata and keys, so a rotation applies at once.
 
 use super::gate::ProviderGate;
 use super::id_token::{ExpectedClaims, KeySet};
@@ -93,7 +94,8 @@ impl OidcClient {
         format!("{}{}", self.settings.console_url, R::PATH)
     }
 
-    /// Returns the address at which a person logs in. With `prompt`, a session at the provider does not suffice.
+    /// Returns the address at which a person logs in.
+    /// With `prompt`, a session at the provider does not suffice.
     pub(crate) async fn authorization_url(
         &self,
         secrets: &AuthorizationSecrets,
@@ -131,8 +133,8 @@ impl OidcClient {
         let mut sources = vec![claims.map_err(|error| Refused(format!("the ID token is invalid: {error}")))?];
         // Entra ID replaces more than 200 groups with a reference.
         if sources[0].get("_claim_names").is_some_and(|names| names.get(groups_claim).is_some()) {
-            let text = "the provider left out your groups, because you are in too many groups. An administrator can limit \
-                        its groups claim to the groups of this application";
+            let text = "the provider left out your groups, because you are in too many groups. An \
+                        administrator can limit its groups claim to the groups of this application";
             return Err(Refused(text.into()));
         }
         if (name(&sources, name_claim).is_none() || claim(&sources[0], groups_claim).is_none())
@@ -324,7 +326,10 @@ fn person(sources: &[Claims], name_claim: &str, groups_claim: &str) -> Result<Pe
     let person = named.and_then(|(name, id)| Person::new(Provider::Oidc, name, id, groups));
     person.map(|person| Person { ambiguous, ..person }).ok_or_else(|| {
         let condition = if name_claim == "email" { " with email_verified" } else { "" };
-        Refused(format!("the provider sent no usable claim {name_claim}{condition}; check name-claim and scopes in access.oidc"))
+        Refused(format!(
+            "the provider sent no usable claim {name_claim}{condition}; check name-claim and \
+                         scopes in access.oidc"
+        ))
     })
 }
 

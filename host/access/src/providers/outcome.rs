@@ -27,7 +27,8 @@ pub(crate) struct Person {
 }
 
 impl Person {
-    /// Returns `None` if the name is invalid. Leaves out the groups that can have no role because of their names.
+    /// Returns `None` if the name is invalid.
+    /// Leaves out the groups that can have no role because of their names.
     pub(super) fn new(provider: Provider, name: &str, id: &str, mut groups: Vec<String>) -> Option<Self> {
         groups.retain(|group| provider.group(group).is_some());
         groups.sort();

@@ -19,9 +19,13 @@ types! {
     /// Finish a login at the OIDC provider.
     ///
     /// The provider sends the browser here. Starts a session and redirects to the console, or shows a code.
-    pub struct FinishOidcLogin { pub state: Option<String>, pub code: Option<Verbatim>, pub error: Option<String>,
- #[serde(rename = "error_description")]
- pub description: Option<String> }
+    pub struct FinishOidcLogin {
+        pub state: Option<String>,
+        pub code: Option<Verbatim>,
+        pub error: Option<String>,
+        #[serde(rename = "error_description")]
+        pub description: Option<String>,
+    }
 
     /// Exchange the code of an OIDC login for a token.
     pub struct RedeemLoginCode { pub code: Verbatim, pub verifier: Verbatim }

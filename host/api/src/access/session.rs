@@ -30,8 +30,8 @@ types! {
     /// Log a browser in.
     ///
     /// Sets the cookie `muster_session`. A request that uses it and is not a `GET` needs the header
-    /// `X-Muster-Console: 1`. With the header `X-Muster-Path`, the cookie has that path, and its name ends with the
-    /// cluster's id.
+    /// `X-Muster-Console: 1`.
+    /// With the header `X-Muster-Path`, the cookie has that path, and its name ends with the cluster's id.
     pub struct StartSession { pub username: String, pub password: Verbatim }
 
     /// Log a browser out.
@@ -90,8 +90,9 @@ types! {
 
     /// Get a token.
     ///
-    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 500 while the
-    /// LDAP directory is unavailable. While clients need no login, it gets an `anonymous` token instead, unless throttled.
+    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 500
+    /// while the LDAP directory is unavailable. While clients need no login, it gets an `anonymous` token
+    /// instead, unless throttled.
     pub struct LogIn { pub username: String, pub password: Verbatim }
 
     pub struct LoginToken {

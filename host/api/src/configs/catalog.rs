@@ -9,8 +9,8 @@ types! {
     pub struct ConfigFilterParams {
         /// Default: all.
         pub namespace_id: Option<String>,
-        /// Words, each of which is part of the data id, the group, the application, a tag or the description, in any
-        /// case. A word with `*` is a pattern for one of them.
+        /// Words, each of which is part of the data id, the group, the application, a tag or the description,
+        /// in any case. A word with `*` is a pattern for one of them.
         pub q: Option<String>,
         /// Only this group.
         pub group_name: Option<String>,
@@ -29,7 +29,8 @@ types! {
     pub struct FindConfigs {
         #[serde(flatten)]
         pub filter: ConfigFilterParams,
-        /// Also search the contents for `q`, as text and as a key path in YAML and JSON, for at most 500 matches.
+        /// Also search the contents for `q`, as text and as a key path in YAML and JSON, for at
+        /// most 500 matches.
         #[serde(default)]
         pub contents: bool,
         /// Default: 1000. At most 100000.

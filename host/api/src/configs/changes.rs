@@ -6,8 +6,8 @@ use crate::common::Verbatim;
 types! {
     /// Apply a change atomically, or propose it.
     ///
-    /// Needs read and write permission for each configuration. A change of several edits has at most 256, with 2 MiB
-    /// in all.
+    /// Needs read and write permission for each configuration.
+    /// A change of several edits has at most 256, with 2 MiB in all.
     pub struct SubmitChange(pub ChangeRequest);
 
     /// Tell what would happen to a change, without making it.
@@ -62,7 +62,8 @@ types! {
         /// `publish`: have the node encrypt it whatever its name is, as for the copy of a secret.
         #[serde(default)]
         pub secret: bool,
-        /// The MD5 that the version must have, or `none` if it must not exist. For `promote`, that is the beta version.
+        /// The MD5 that the version must have, or `none` if it must not exist.
+        /// For `promote`, that is the beta version.
         pub expected_md5: Option<String>,
         /// The expression that the rule of the beta version must have.
         pub expected_rule: Option<String>,
@@ -78,7 +79,8 @@ types! {
 
     /// The result of checking a change.
     pub struct ChangeReview {
-        /// The error with which the change would be refused; for a waiting proposal, the one that an approver would get.
+        /// The error with which the change would be refused; for a waiting proposal, the one that an
+        /// approver would get.
         pub refusal: Option<ChangeRefusal>,
         /// In the order of the change.
         pub edits: Vec<EditReview>,
@@ -103,16 +105,18 @@ types! {
     pub struct EditReview {
         #[serde(flatten)]
         pub target: EditTarget,
-        /// The version that the affected clients get now. For a new beta version and a promotion, that is the version for all clients.
+        /// The version that the affected clients get now.
+        /// For a new beta version and a promotion, that is the version for all clients.
         pub before: Option<ReviewedVersion>,
         /// `null` for `delete` and `stop`.
         pub after: Option<ReviewedVersion>,
-        /// Only for a proposal. `null` if it is unknown: the proposal is from before all members ran release 0.6.0,
-        /// or its bases exceed 4 MiB.
+        /// Only for a proposal. `null` if it is unknown: the proposal is from before all members ran release
+        /// 0.6.0, or its bases exceed 4 MiB.
         #[serde(default)]
         pub base: Option<EditBase>,
         pub may_write: bool,
-        /// The role that must approve, if the caller may not make this edit directly. For a proposal, that of any rule.
+        /// The role that must approve, if the caller may not make this edit directly.
+        /// For a proposal, that of any rule.
         pub approvers: Option<String>,
         /// Why the edit is refused even with permission and approval.
         pub refusal: Option<String>,
@@ -137,8 +141,8 @@ types! {
     }
 
     pub struct ReviewedVersion {
-        /// Only for a proposal. `null` if it is lost or cannot be decrypted, for `details`, and for stored versions beyond
-        /// 16 MiB in one response.
+        /// Only for a proposal. `null` if it is lost or cannot be decrypted, for `details`, and for stored
+        /// versions beyond 16 MiB in one response.
         pub content: Option<String>,
         /// Only for a stored version.
         pub md5: Option<String>,
@@ -152,7 +156,8 @@ types! {
 }
 
 codes! {
-    /// `promote` publishes a beta version for all clients and stops it. `details` changes the description and the tags.
+    /// `promote` publishes a beta version for all clients and stops it.
+    /// `details` changes the description and the tags.
     #[derive(Default)]
     pub enum EditAction { #[default] Publish, Promote, Stop, Delete, Details }
 }

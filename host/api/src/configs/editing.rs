@@ -28,7 +28,8 @@ types! {
         /// The newest waiting proposal that edits it, or else the last to end.
         #[serde(default)]
         pub release: Option<ConfigRelease>,
-        /// Whether the node encrypts this configuration. It may not exist yet, or have versions in plain text.
+        /// Whether the node encrypts this configuration.
+        /// It may not exist yet, or have versions in plain text.
         #[serde(default)]
         pub secret: bool,
     }
@@ -61,8 +62,8 @@ types! {
 
     /// Check a content without publishing it.
     ///
-    /// Makes the checks of a publish for all clients. A validator runs if the caller may write the configuration, or read
-    /// its rules.
+    /// Makes the checks of a publish for all clients.
+    /// A validator runs if the caller may write the configuration, or read its rules.
     pub struct CheckConfig {
         #[serde(flatten)]
         pub config: ConfigParams,

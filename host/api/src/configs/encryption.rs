@@ -9,7 +9,8 @@ types! {
     pub struct GetEncryption {}
 
     pub struct EncryptionReport {
-        /// The keys of this member in the order of its settings, followed by the others that are known or needed.
+        /// The keys of this member in the order of its settings, followed by the others that are
+        /// known or needed.
         pub keys: Vec<KeyUsage>,
         /// The contents of secrets that are stored in plain text.
         pub plain: StoredContents,
@@ -53,8 +54,9 @@ types! {
 
     /// Encrypt the secrets that are in plain text or under another key with the first key.
     ///
-    /// That includes their history and proposals, and hides the MD5s of plain texts in the audit log. Repeat it while
-    /// it makes progress. Clients are not notified. The caller must be allowed to write all configurations.
+    /// That includes their history and proposals, and hides the MD5s of plain texts in the audit log. Repeat
+    /// it while it makes progress. Clients are not notified. The caller must be allowed to write all
+    /// configurations.
     pub struct EncryptConfigs {}
 
     pub struct EncryptionProgress {
@@ -64,7 +66,8 @@ types! {
         pub encrypted: u64,
         /// The number of them that were in plain text.
         pub were_plain: u64,
-        /// The number of history records, proposed texts and audit log entries that this request has rewritten.
+        /// The number of history records, proposed texts and audit log entries that this
+        /// request has rewritten.
         #[serde(default)]
         pub records: u64,
         /// The number of versions and records that still need it.

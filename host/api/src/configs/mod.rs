@@ -50,8 +50,10 @@ routes! {
     RemoveConfig: Delete "/v3/admin/muster/config", Write Configs => bool;
     GetPromotion: Get "/v3/admin/muster/config/promotion", Read Configs => ConfigPromotion;
     PromoteConfig: Post "/v3/admin/muster/config/promotion", Write Configs => bool;
-    SubmitChange: Post "/v3/admin/muster/config/change", Write Configs => SubmittedChange, input = Input::Json;
-    CheckChange: Post "/v3/admin/muster/config/change/check", Read Configs => ChangeReview, input = Input::Json;
+    SubmitChange: Post "/v3/admin/muster/config/change",
+        Write Configs => SubmittedChange, input = Input::Json;
+    CheckChange: Post "/v3/admin/muster/config/change/check",
+        Read Configs => ChangeReview, input = Input::Json;
     ListReleases: Get "/v3/admin/muster/config/releases", Read Configs => Vec<ConfigRelease>;
     GetRelease: Get "/v3/admin/muster/config/release", Read Configs => ReleaseDetail;
     GetRevert: Get "/v3/admin/muster/config/release/revert", Read Configs => RevertPlan;

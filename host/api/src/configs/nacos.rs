@@ -1,4 +1,5 @@
-//! Reads, writes and history in the formats of Nacos. Source: Nacos `ConfigControllerV3`, `HistoryControllerV3`.
+//! Reads, writes and history in the formats of Nacos.
+//! Source: Nacos `ConfigControllerV3`, `HistoryControllerV3`.
 
 use super::ConfigTypeName;
 use crate::common::{ConfigParams, Verbatim};
@@ -24,8 +25,8 @@ types! {
 
     /// Publish a configuration, or a beta version of it.
     ///
-    /// A conflict has the status 500 and the code 20005, as in Nacos. The header `muster-validation` reports the
-    /// findings of validators, and `muster-syntax` a syntax error in a content that was published.
+    /// A conflict has the status 500 and the code 20005, as in Nacos. The header `muster-validation` reports
+    /// the findings of validators, and `muster-syntax` a syntax error in a content that was published.
     #[derive(Default)]
     pub struct PublishConfig {
         #[serde(flatten)]

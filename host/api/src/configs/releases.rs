@@ -4,7 +4,8 @@ use super::{ConfigTypeName, PublishConfig};
 use crate::common::ConfigParams;
 
 types! {
-    /// The conditions and the comment of a change. A condition that fails has the status 409 and the code 60001.
+    /// The conditions and the comment of a change.
+    /// A condition that fails has the status 409 and the code 60001.
     #[derive(Default)]
     pub struct ConfigTerms {
         /// The MD5 that the version must have, or `none` if it must not exist.
@@ -45,7 +46,8 @@ types! {
 
     pub struct ConfigPromotion {
         pub formal: FormalSinceBeta,
-        /// The history record with the content that all clients had when the beta version began, if that has changed.
+        /// The history record with the content that all clients had when the beta version began, if
+        /// that has changed.
         pub base_record: Option<String>,
     }
 
@@ -89,14 +91,15 @@ types! {
     /// Selects a proposal by its id, by one of its configurations, or by both.
     #[derive(Default)]
     pub struct ProposalParams {
-        /// Required for a decision. Default: the newest waiting proposal for the configuration, or else the last to end.
+        /// Required for a decision.
+        /// Default: the newest waiting proposal for the configuration, or else the last to end.
         pub id: Option<String>,
         /// Default: `public`.
         pub namespace_id: Option<String>,
         pub group_name: Option<String>,
         pub data_id: Option<String>,
-        /// With `dataId`: means all edits of the proposal. Without it, the response has no `review`, and only a proposal
-        /// that does nothing but publish that configuration for all clients can be approved.
+        /// With `dataId`: means all edits of the proposal. Without it, the response has no `review`, and only
+        /// a proposal that does nothing but publish that configuration for all clients can be approved.
         #[serde(default)]
         pub whole: bool,
     }
@@ -124,7 +127,8 @@ types! {
 
     /// Get the change that undoes an approved proposal, without making it.
     ///
-    /// Submit it like any other change. Responds with 409 if one of its versions has changed since the approval.
+    /// Submit it like any other change.
+    /// Responds with 409 if one of its versions has changed since the approval.
     pub struct GetRevert {
         #[serde(flatten)]
         pub proposal: ProposalParams,
@@ -165,7 +169,8 @@ types! {
 
     /// A proposal, and what the caller may do with it.
     ///
-    /// The fields that describe a configuration are those of the edit that the request names, or else of the first.
+    /// The fields that describe a configuration are those of the edit that the request names, or else
+    /// of the first.
     pub struct ConfigRelease {
         pub namespace_id: String,
         pub group_name: String,
@@ -178,10 +183,12 @@ types! {
         #[serde(default)]
         pub edits: Vec<ReleaseEdit>,
         pub author: String,
-        /// The author's user or API key no longer exists. Unknown, and `false`, for the users of an identity provider.
+        /// The author's user or API key no longer exists.
+        /// Unknown, and `false`, for the users of an identity provider.
         #[serde(default)]
         pub author_removed: bool,
-        /// An administrator has since ended the author's logins at an identity provider, and no new one is known.
+        /// An administrator has since ended the author's logins at an identity provider, and no new
+        /// one is known.
         #[serde(default)]
         pub author_logged_out: bool,
         /// The caller is the author.
@@ -235,9 +242,16 @@ codes! {
     pub enum FormalSinceBeta { Unchanged, Changed, Unknown }
 
     /// `aborted` means rejected or withdrawn, and `superseded` includes replaced.
-    pub enum ReleaseState { Waiting, Approved, Aborted, Superseded, #[serde(other)] #[schemars(skip)] Unknown }
+    pub enum ReleaseState {
+        Waiting,
+        Approved,
+        Aborted,
+        Superseded,
+        #[serde(other)] #[schemars(skip)] Unknown,
+    }
 
-    /// The author has `withdrawn` or `replaced` it. `superseded` means that a version which it edits has changed.
+    /// The author has `withdrawn` or `replaced` it.
+    /// `superseded` means that a version which it edits has changed.
     pub enum ReleaseOutcome {
         Approved, Rejected, Withdrawn, Replaced, Superseded, #[serde(other)] #[schemars(skip)] Unknown,
     }

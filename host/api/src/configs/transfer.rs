@@ -12,7 +12,8 @@ types! {
         pub app_name: Option<String>,
         /// Separated by commas. Replaces the other parameters.
         pub ids: Option<String>,
-        /// Required if the selection has secrets: `include` exports them in plain text, and `skip` leaves them out.
+        /// Required if the selection has secrets: `include` exports them in plain text, and `skip`
+        /// leaves them out.
         #[schemars(extend("enum" = ["include", "skip"]))]
         pub secrets: Option<String>,
     }
@@ -40,8 +41,8 @@ types! {
 
     /// Copy configurations to a namespace.
     ///
-    /// The body is a list of objects with the id `cfgId`, and optionally a new `dataId` and `group`. A rejected
-    /// clone has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
+    /// The body is a list of objects with the id `cfgId`, and optionally a new `dataId` and `group`.
+    /// A rejected clone has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
     pub struct CloneConfigs(pub ImportConfigs);
 
     /// The result of an import or a clone. Empty lists are omitted.

@@ -42,7 +42,8 @@ types! {
         pub agreed: bool,
         /// The problems of the cluster, worst first.
         pub findings: Vec<CodedFinding>,
-        /// The findings that are normal during a rolling change, then at most 100 others, such as the problems of services.
+        /// The findings that are normal during a rolling change, then at most 100 others, such as the
+        /// problems of services.
         pub warnings: Vec<CodedFinding>,
         /// Including those that are not listed.
         pub warning_count: usize,

@@ -59,7 +59,11 @@ types! {
         pub down_since: Option<u64>,
         pub version: Option<String>,
         /// `isolated` is a leader that lost its quorum.
-        #[schemars(extend("enum" = ["leader", "follower", "candidate", "learner", "isolated", "stopped", null]))]
+        #[
+            schemars(
+                extend("enum" = ["leader", "follower", "candidate", "learner", "isolated", "stopped", null])
+            )
+        ]
         pub role: Option<String>,
         pub voter: bool,
         pub term: Option<u64>,

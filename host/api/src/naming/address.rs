@@ -16,7 +16,8 @@ types! {
     }
 
     pub struct AddressInstances {
-        /// Whether the caller may read all services that were searched. Otherwise there may be more instances.
+        /// Whether the caller may read all services that were searched.
+        /// Otherwise there may be more instances.
         pub complete: bool,
         /// Sorted by namespace, group, service and address.
         pub instances: Vec<AddressInstance>,

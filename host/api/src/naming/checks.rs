@@ -91,8 +91,8 @@ types! {
         pub metrics: Vec<String>,
     }
 
-    /// The type of a checker, and its settings. Secrets are `******`. A service shows only the type of a named
-    /// or bound check.
+    /// The type of a checker, and its settings. Secrets are `******`.
+    /// A service shows only the type of a named or bound check.
     pub struct HealthChecker {
         #[serde(rename = "type")]
         pub kind: String,

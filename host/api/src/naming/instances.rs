@@ -1,6 +1,7 @@
 //! Instances and their overrides.
 //!
-//! The node reads these parameters with the code of Nacos's older routes, so flattened structs may have numbers.
+//! The node reads these parameters with the code of Nacos's older routes, so flattened structs
+//! may have numbers.
 
 use super::Pairs;
 use crate::common::ServiceParams;
@@ -79,7 +80,8 @@ types! {
     pub struct RemoveOverrides {
         #[serde(flatten)]
         pub instance: InstanceParams,
-        /// Any of `enabled`, `weight` and `metadata`, separated by commas. Default: all. It must not be blank.
+        /// Any of `enabled`, `weight` and `metadata`, separated by commas. Default: all.
+        /// It must not be blank.
         pub fields: Option<String>,
     }
 

@@ -44,7 +44,8 @@ routes! {
     ListCheckBindings: Get "/v3/admin/muster/check/bindings", Read Services => Vec<CheckBinding>;
     CompareCheckBinding: Post "/v3/admin/muster/check/bindings/compare", Read Services => BindingComparison,
         input = Input::Json;
-    BindCheck: Post "/v3/admin/muster/check/bindings/bind", Write Services => CheckBinding, input = Input::Json;
+    BindCheck: Post "/v3/admin/muster/check/bindings/bind",
+        Write Services => CheckBinding, input = Input::Json;
     UnbindCheck: Post "/v3/admin/muster/check/bindings/unbind", Write Services => CheckBinding,
         input = Input::Json;
     UndoCheckBinding: Post "/v3/admin/muster/check/bindings/undo", Write Services => CheckBinding,

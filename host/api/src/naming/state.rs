@@ -46,8 +46,8 @@ types! {
         pub port: u16,
         pub cluster_name: String,
         pub healthy: bool,
-        /// Whether clients get it although it is unhealthy, because no instance passes the check of its binding. Only
-        /// in the state of a service.
+        /// Whether clients get it although it is unhealthy, because no instance passes the check of its
+        /// binding. Only in the state of a service.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub spared: bool,
         #[serde(flatten)]

@@ -132,10 +132,12 @@ impl HealthCheckHarness<'_> {
             Ok(())
         } else {
             Err(format!(
-                "memory grew from {} KiB in the first {WARMUP_CALLS} calls to {} KiB after {MEMORY_TEST_CALLS}",
+                "memory grew from {} KiB in the first {WARMUP_CALLS} calls to {} KiB after \
+                 {MEMORY_TEST_CALLS}",
                 baseline >> 10,
                 peak >> 10
-            ).into())
+            )
+            .into())
         })
     }
 

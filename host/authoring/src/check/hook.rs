@@ -99,7 +99,8 @@ fn check_sent(result: &TestCallReport) -> CheckOutcome {
         _ if result.trace.steps.iter().any(is_answered) => Ok(()),
         TraceEnd::TimedOut => Err("the call timed out".to_owned().into()),
         TraceEnd::Answer(output) => Err(format!(
-            "reported {output}, but the endpoint got no request; if it sends only some events, pass one with --events"
+            "reported {output}, but the endpoint got no request; if it sends only some events, pass one with \
+             --events"
         )
         .into()),
     }

@@ -50,7 +50,8 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
     let events = check.events.as_deref().map_or_else(|| Ok(events::one_of_each_kind()), events::read)?;
     let (name, report) = runtime()?.block_on(async {
         let mut report = ConformanceReport::default();
-        let rule = "is a component of a supported version, imports only what its manifest grants, and describes itself";
+        let rule = "is a component of a supported version, imports only what its manifest grants, and \
+                    describes itself";
         let loaded = match LoadedPlugin::new(&check.plugin).await {
             Ok(loaded) => loaded,
             Err(failure @ Failure::Usage(_)) => return Err(failure),
@@ -66,7 +67,9 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
             PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::MemberLookup => lookup::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::EventHook => hook::check(&loaded, &plugin_settings, events, &mut report).await?,
-            PluginKind::ConfigValidator => validator::check(&loaded, &plugin_settings, &check.sample, &mut report).await?,
+            PluginKind::ConfigValidator => {
+                validator::check(&loaded, &plugin_settings, &check.sample, &mut report).await?
+            }
             PluginKind::PushFilter => filter::check(&loaded, &plugin_settings, &mut report).await?,
         }
         Ok((loaded.name().to_owned(), report))

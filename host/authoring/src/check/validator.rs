@@ -16,7 +16,8 @@ const LARGE_BYTES: usize = 100_000;
 /// The change that a validator is tried on.
 #[derive(Debug, clap::Args)]
 pub(super) struct SampleArgs {
-    /// Validator: file with a configuration, whose findings are printed to standard error [default: sample properties]
+    /// Validator: file with a configuration, whose findings are printed to standard error
+    /// [default: sample properties]
     #[arg(long, value_name = "FILE")]
     content: Option<PathBuf>,
     /// Validator: file with the content that --content replaces

@@ -243,7 +243,8 @@ impl ArtifactManifest {
     /// Verifies the component and completes the package.
     ///
     /// # Errors
-    /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of [`NamedPackage::new`].
+    /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of
+    /// [`NamedPackage::new`].
     pub(crate) fn into_package(self, wasm: Bytes) -> Result<NamedPackage, ArtifactError> {
         self.layer.digest.check(&wasm)?;
         NamedPackage::new(Package { wasm, manifest: self.manifest, signature: self.signature })

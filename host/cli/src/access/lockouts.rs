@@ -1,4 +1,5 @@
-//! The part of `muster status` that lists the clients that are locked out, or would be if logins were required.
+//! The part of `muster status` that lists the clients that are locked out, or would be if
+//! logins were required.
 
 use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
 use std::collections::BTreeMap;
@@ -8,8 +9,8 @@ const MAX_PRINTED: usize = 20;
 /// Minimum uptime of a member before an empty list is meaningful: by then every running SDK has made a
 /// request.
 const MIN_OBSERVED_SECONDS: u64 = 60;
-const INVALID_TOKEN_ADVICE: &str = "  -> restart each application that keeps sending an invalid token: it cannot \
-                                    register or get changes, and some SDKs keep a token for hours";
+const INVALID_TOKEN_ADVICE: &str = "  -> restart each application that keeps sending an invalid token: it \
+    cannot register or get changes, and some SDKs keep a token for hours";
 
 /// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
 fn is_local_cli(client: &LockedOutClient) -> bool {
@@ -48,7 +49,8 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);
     if clients.is_empty() && unlisted > 0 {
         return vec![format!(
-            "\nUp to {unlisted} clients would be locked out by access.clients = \"login\". To list them, use `muster login`."
+            "\nUp to {unlisted} clients would be locked out by access.clients = \"login\". To list them, use \
+             `muster login`."
         )];
     }
     let title = match (is_open, clients.is_empty()) {

@@ -20,7 +20,8 @@ pub(crate) struct LoginArgs {
     /// User name, local or in the LDAP directory
     #[arg(value_name = "USER", default_value = muster_access::DEFAULT_ADMIN)]
     user: String,
-    /// Log in at the OIDC provider: open the address that is printed in any browser, and paste the code that it shows
+    /// Log in at the OIDC provider: open the address that is printed in any browser, and paste the code
+    /// that it shows
     #[arg(long, conflicts_with = "user")]
     sso: bool,
     #[command(flatten)]
@@ -139,8 +140,9 @@ impl BootstrapArgs {
             if !names.is_empty() {
                 let names: Vec<_> = names.into_iter().map(|name| Value::from(name).to_string()).collect();
                 warn(format!(
-                    "these {kind}s were created before there was an administrator, and stay valid: {}. Review them with \
-                     `muster access {kind} list`, and remove those you do not know with `muster access {kind} remove NAME`.",
+                    "these {kind}s were created before there was an administrator, and stay valid: {}. \
+                     Review them with `muster access {kind} list`, and remove those you do not know with \
+                     `muster access {kind} remove NAME`.",
                     names.join(", ")
                 ));
             }

@@ -70,8 +70,8 @@ impl EndArgs {
         let provider = |account: &str| Provider::of_account(account).map(|(provider, _)| provider);
         if logins.iter().all(|login| provider(&login.account) != provider(&account)) {
             warn(format!(
-                "no login of {account} is known to be open. Any with exactly this name has ended, but the person \
-                 may be logged in under another: see `muster access logins`."
+                "no login of {account} is known to be open. Any with exactly this name has ended, but the \
+                 person may be logged in under another: see `muster access logins`."
             ));
         }
         self.warn_of_keys(&logins).await;
@@ -89,8 +89,8 @@ impl EndArgs {
         for key in keys {
             if let Some(creator) = key.created_by.filter(|name| accounts.contains(&name.to_lowercase())) {
                 warn(format!(
-                    "{creator} has created the API key {}, which a logout does not revoke: replace it, and use \
-                     `muster access key remove`",
+                    "{creator} has created the API key {}, which a logout does not revoke: replace it, and \
+                     use `muster access key remove`",
                     key.name
                 ));
             }

@@ -28,7 +28,8 @@ pub(super) enum Command {
     /// only that user can read. From another machine, copy that file and pass it with --token-file.
     #[command(alias = "first")]
     Bootstrap(login::BootstrapArgs),
-    /// Show the current principal and whether it is an administrator; for OIDC and LDAP also its groups and roles
+    /// Show the current principal and whether it is an administrator; for OIDC and LDAP also its
+    /// groups and roles
     Whoami {
         #[command(flatten)]
         output: OutputArgs,
@@ -66,8 +67,8 @@ pub(super) enum Command {
     Logins(logins::ListArgs),
     /// End all logins of a person from OIDC or LDAP, on every member
     ///
-    /// It prints the logins that it ends. If it knows of none, it warns, and still ends any with exactly this name. The
-    /// person can log in again unless you also disable them at the provider.
+    /// It prints the logins that it ends. If it knows of none, it warns, and still ends any with exactly this
+    /// name. The person can log in again unless you also disable them at the provider.
     Logout(logins::EndArgs),
     /// Try each step of a login at an identity provider, and show the one that fails
     Test {

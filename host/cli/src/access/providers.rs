@@ -25,7 +25,8 @@ pub(crate) enum Command {
         #[command(flatten)]
         server: NodeClient,
     },
-    /// Read the OIDC provider's metadata and keys, try the client secret, and show the redirect URI to register
+    /// Read the OIDC provider's metadata and keys, try the client secret, and show the redirect
+    /// URI to register
     Oidc {
         #[command(flatten)]
         output: OutputArgs,

@@ -99,8 +99,8 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
     Ok(if failed == 0 { exit::OK } else { exit::FAILED })
 }
 
-/// Returns whether the content has an error, or could not be validated for lack of a permission. Errors that a file
-/// shares with the stored content do not count, as in a publish.
+/// Returns whether the content has an error, or could not be validated for lack of a permission.
+/// Errors that a file shares with the stored content do not count, as in a publish.
 fn has_error(check: &ConfigCheck, is_stored: bool) -> bool {
     let counts = |finding: &ConfigFinding| {
         finding.severity == FindingSeverity::Error && (is_stored || !finding.existing)

@@ -60,7 +60,8 @@ pub(super) fn non_blank(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Validates a beta list and returns its canonical form, which is ASCII and so reaches nodes of every release intact.
+/// Validates a beta list and returns its canonical form, which is ASCII and so reaches nodes of
+/// every release intact.
 fn addresses(list: &str) -> Result<String, String> {
     let rule = GrayRule::beta(list).ok_or("must not be blank: omit the option to select all clients")?;
     check_rule(&rule).map_err(|error| error.to_string())?;

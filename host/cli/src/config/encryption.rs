@@ -15,7 +15,8 @@ fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
     vec![key, versions.to_string(), proposals.to_string(), history_records.to_string(), note]
 }
 
-/// Prints the report. Fails if a secret may be stored in plain text, or a member lacks the key of a current one.
+/// Prints the report.
+/// Fails if a secret may be stored in plain text, or a member lacks the key of a current one.
 pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let found = server.call(&GetEncryption {}).await?;
     let report = found.escaped()?;

@@ -55,7 +55,8 @@ pub(super) fn other_refusal<'r>(
     refusal.filter(|reason| !shown.any(|message| reason.contains(message)))
 }
 
-/// Returns whether two contents differ at most in their line endings and byte order mark, which no difference shows.
+/// Returns whether two contents differ at most in their line endings and byte order mark, which
+/// no difference shows.
 pub(super) fn has_same_lines(old: &str, new: &str) -> bool {
     let lines = |text| str::trim_start_matches(text, '\u{feff}').lines();
     lines(old).eq(lines(new))

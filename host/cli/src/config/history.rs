@@ -57,8 +57,8 @@ fn remark(change: &ConfigChange) -> String {
 
 /// Formats `records`, which are sorted newest first.
 ///
-/// The record of a creation has the new MD5, and the others have the previous one. So the result of an update is in
-/// the next record, or else it is the `current` version.
+/// The record of a creation has the new MD5, and the others have the previous one.
+/// So the result of an update is in the next record, or else it is the `current` version.
 fn to_rows(records: &[ConfigRecord<'_>], current: Option<&ConfigBasicInfo<'_>>) -> Vec<Vec<String>> {
     let is_formal = |record: &ConfigRecord<'_>| record.publish_type == ConfigPublishType::Formal;
     // A later version was published after the records were read, or its record is gone.

@@ -48,8 +48,8 @@ pub(super) enum Command {
     Apply(apply::ConfigApplyArgs),
     /// Make the checks of a publish, without publishing; exits with 1 on an error
     ///
-    /// `check NAME --file app.yaml` checks a file as a new version of NAME, and `check --all` everything that is
-    /// stored. Read permission is enough, if it includes the rules of the validators.
+    /// `check NAME --file app.yaml` checks a file as a new version of NAME, and `check --all` everything that
+    /// is stored. Read permission is enough, if it includes the rules of the validators.
     Check(check::ConfigCheckArgs),
     /// Delete a configuration; rollback can restore it
     Delete {
@@ -201,7 +201,8 @@ fn kind(name: &str) -> Result<ConfigTypeName, &'static str> {
     kind.map(Into::into).ok_or("expected text, properties, yaml, json, xml, html or toml")
 }
 
-/// Returns the path that `path` finally links to, which need not exist. Replacing that file leaves the links in place.
+/// Returns the path that `path` finally links to, which need not exist.
+/// Replacing that file leaves the links in place.
 fn follow_links(path: &Path) -> io::Result<PathBuf> {
     /// Source: Linux's `MAXSYMLINKS`.
     const MAX_LINKS: usize = 40;

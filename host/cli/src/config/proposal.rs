@@ -175,7 +175,8 @@ async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> 
     Ok(())
 }
 
-/// Prints the proposed content of `config` or its base. Warns if proposing the former again may undo a change.
+/// Prints the proposed content of `config` or its base.
+/// Warns if proposing the former again may undo a change.
 async fn print_text(config: &ConfigKeyArgs, request: &GetRelease, is_base: bool) -> Result<(), Failure> {
     let ReleaseDetail { release, content, review, .. } = config.scope.server.call(request).await?.data;
     if release.secret && !request.reveal {
@@ -193,8 +194,8 @@ async fn print_text(config: &ConfigKeyArgs, request: &GetRelease, is_base: bool)
     print_raw(&content.ok_or_else(|| Failure::failed(format!("the proposal has no content for {config}")))?)?;
     match base {
         Some(base) if base.changed => warn(format!(
-            "{config} has changed since this was proposed, and proposing this text again may undo that. Merge \
-             it with the current content first: --base prints their common ancestor"
+            "{config} has changed since this was proposed, and proposing this text again may undo that. \
+             Merge it with the current content first: --base prints their common ancestor"
         )),
         // A change would have superseded a waiting proposal.
         None if release.state != ReleaseState::Waiting => warn(format!(

@@ -16,7 +16,8 @@ use muster_api::configs::{
 pub(crate) struct RevertArgs {
     #[command(flatten)]
     pub(super) config: ConfigKeyArgs,
-    /// ID of the proposal, as shown by `muster config proposal list --ended`; NAME is any of its configurations
+    /// ID of the proposal, as shown by `muster config proposal list --ended`; NAME is any of its
+    /// configurations
     #[arg(value_name = "ID")]
     pub(super) id: String,
     /// Print the edits with their differences, and change nothing

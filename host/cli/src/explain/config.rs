@@ -20,7 +20,8 @@ fn cells(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
-/// Formats the columns of each entry, followed by the client's version. Returns `None` if there are no entries.
+/// Formats the columns of each entry, followed by the client's version.
+/// Returns `None` if there are no entries.
 fn listener_table<'a, const N: usize>(
     headings: [&str; N],
     entries: impl Iterator<Item = ([&'a str; N], &'a ListenerVersion)>,

@@ -63,7 +63,8 @@ fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
 }
 
-/// Returns whether clients get the instance as healthy only because of the protection threshold or its binding.
+/// Returns whether clients get the instance as healthy only because of the protection threshold
+/// or its binding.
 fn is_protected(data: &InstanceExplanation) -> bool {
     !data.healthy && data.effective_healthy == Some(true) && data.list.as_ref().is_some_and(|list| list.shown)
 }

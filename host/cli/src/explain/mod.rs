@@ -24,8 +24,8 @@ pub(super) enum Command {
     /// Explain why an instance is healthy or unhealthy
     ///
     /// Shows recent verdicts, the pass and failure counters, each parameter with its source, flap damping,
-    /// the protection threshold, operators' overrides, and how the instance appears in lists. Example: muster explain instance
-    /// orders 10.0.0.5:8080
+    /// the protection threshold, operators' overrides, and how the instance appears in lists.
+    /// Example: muster explain instance orders 10.0.0.5:8080
     Instance {
         #[command(flatten)]
         service: ServiceArgs,
@@ -148,7 +148,8 @@ fn about(client: &ServiceClient<'_>) -> impl FnOnce(Failure) -> Failure {
     move |failure| Failure::Failed(format!("{name} (group {group}, namespace {namespace}): {failure}"))
 }
 
-/// Fails if a member's data is missing from the explanation. Older nodes only count such members, as `silent`.
+/// Fails if a member's data is missing from the explanation.
+/// Older nodes only count such members, as `silent`.
 fn exit_code(missing: &[MissingMember], silent: usize) -> Result<u8, Failure> {
     if missing.is_empty() && silent == 0 {
         return Ok(exit::OK);

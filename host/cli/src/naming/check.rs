@@ -54,7 +54,14 @@ pub(crate) struct BindingArgs {
     #[command(flatten)]
     server: NodeClient,
     /// Namespace ID or name; here and in the other parts of the scope, * is a wildcard
-    #[arg(long, short, value_name = "NAMESPACE", env = "MUSTER_NAMESPACE", default_value = PUBLIC, value_parser = non_blank)]
+    #[arg(
+        long,
+        short,
+        value_name = "NAMESPACE",
+        env = "MUSTER_NAMESPACE",
+        default_value = PUBLIC,
+        value_parser = non_blank
+    )]
     namespace: String,
     /// Group name
     #[arg(long, short, value_name = "GROUP", default_value = ANY, value_parser = non_blank)]

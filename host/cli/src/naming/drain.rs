@@ -58,8 +58,8 @@ impl DrainArgs {
         escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
     }
 
-    /// An instance that its client has disabled needs the override too, because the client may enable it again.
-    /// A copied one gets none, because the override would outlast the drain in its source.
+    /// An instance that its client has disabled needs the override too, because the client may enable it
+    /// again. A copied one gets none, because the override would outlast the drain in its source.
     fn needs_change(&self, found: &AddressInstance) -> bool {
         let is_drained = found.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false));
         if self.undo { is_drained } else { !is_drained && !is_copied(found) }
@@ -103,8 +103,8 @@ impl DrainArgs {
             return Ok(());
         }
         Err(Failure::failed(format!(
-            "nothing was disabled, because these services would have no healthy instance left: {}. Start others, or \
-             pass --force",
+            "nothing was disabled, because these services would have no healthy instance left: {}. Start \
+             others, or pass --force",
             escape::line(&Vec::from_iter(services).join(", "))
         )))
     }
@@ -129,8 +129,10 @@ impl DrainArgs {
                 Err(failure) => {
                     let cause = escape::line(&failure.to_string()).to_string();
                     eprint_line(&format!("muster: {}: {cause}", self.label(found)));
-                    if !matches!(&*failure.error, NodeError::Rejected { status, .. } if status.is_client_error())
-                    {
+                    if !matches!(
+                        &*failure.error,
+                        NodeError::Rejected { status, .. } if status.is_client_error()
+                    ) {
                         return;
                     }
                 }
@@ -201,7 +203,7 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::failed(
-        "the address may have more instances, in services that you may not read; pass -n with a namespace whose \
-         services you may all read",
+        "the address may have more instances, in services that you may not read; pass -n with a namespace \
+         whose services you may all read",
     ))
 }

@@ -40,7 +40,8 @@ pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
 /// Number of concurrent probes in such a comparison.
 const BRIEF_CONCURRENCY: usize = 16;
 
-/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass. Returns whether they do.
+/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass.
+/// Returns whether they do.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
     state: &ServiceState,
@@ -89,7 +90,8 @@ pub(super) async fn run(
     let instances: Vec<_> = state.instances.iter().filter(|one| one.cluster_name == cluster).collect();
     if instances.is_empty() {
         return Err(Failure::failed(format!(
-            "the settings are valid, but cluster {cluster} has no instance to probe; select another one with --cluster"
+            "the settings are valid, but cluster {cluster} has no instance to probe; select another one with \
+             --cluster"
         )));
     }
     let limit = if probes_all { instances.len() } else { MAX_INSTANCES };
@@ -98,7 +100,8 @@ pub(super) async fn run(
         match test.errors.first() {
             Some(error) => Err(Failure::failed(&error.message)),
             None if test.changes.is_none() => Err(Failure::failed(
-                "the node runs an older release, which cannot compare checks; pass an upgraded member with --server",
+                "the node runs an older release, which cannot compare checks; pass an upgraded member with \
+                 --server",
             )),
             None => Ok((instance.address(), test)),
         }
@@ -106,7 +109,14 @@ pub(super) async fn run(
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
     let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.is_served());
     let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
-    let to_json = |(address, test): &(String, CheckTest)| json!({"address": address, "changes": test.changes, "current": test.current, "new": test.result});
+    let to_json = |(address, test): &(String, CheckTest)| {
+        json!({
+            "address": address,
+            "changes": test.changes,
+            "current": test.current,
+            "new": test.result,
+        })
+    };
     let results: Vec<_> = tests.iter().map(to_json).collect();
     if output.print(&json!({"instances": instances.len(), "results": results}))? {
         return Ok(all_pass);

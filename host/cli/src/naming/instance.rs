@@ -48,19 +48,20 @@ pub(crate) enum Command {
     Deregister(InstanceArgs),
     /// Show an instance to consumers again
     ///
-    /// Removes the override that `disable` set, so that the client can disable itself again. Only an instance that
-    /// was registered as disabled gets an override.
+    /// Removes the override that `disable` set, so that the client can disable itself again.
+    /// Only an instance that was registered as disabled gets an override.
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
     Disable(InstanceArgs),
     /// Disable all instances of a host, in all services, or enable them again
     ///
-    /// Exits with 1 if any instance is left, or the host has none. Instances that register later are not disabled.
-    /// Example: muster instance drain 10.0.0.5
+    /// Exits with 1 if any instance is left, or the host has none.
+    /// Instances that register later are not disabled. Example: muster instance drain 10.0.0.5
     Drain(DrainArgs),
     /// Set the health of a persistent instance whose check is NONE
     ///
-    /// An instance keeps its last health when its check ends. Example: muster instance set-health orders 10.0.0.5:8080 healthy
+    /// An instance keeps its last health when its check ends.
+    /// Example: muster instance set-health orders 10.0.0.5:8080 healthy
     SetHealth {
         #[command(flatten)]
         instance: InstanceArgs,
@@ -70,8 +71,8 @@ pub(crate) enum Command {
     },
     /// Remove the overrides of an instance, so that the values of its client apply
     ///
-    /// Overrides are what operators set with `disable`, the console or an update through the API. `muster instance
-    /// show` lists them.
+    /// Overrides are what operators set with `disable`, the console or an update through the API.
+    /// `muster instance show` lists them.
     Reset {
         #[command(flatten)]
         instance: InstanceArgs,
@@ -352,8 +353,8 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
     print_line(&format!("Enabled {} in {}.", arguments.label(), client.label()));
     if needs_override {
         warn(format!(
-            "this is an override, because the instance was registered as disabled; its client cannot disable it \
-             until you run `{}`",
+            "this is an override, because the instance was registered as disabled; its client cannot disable \
+             it until you run `{}`",
             arguments.command("reset", &client)
         ));
     }

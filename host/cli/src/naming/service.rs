@@ -74,9 +74,9 @@ pub(crate) enum Command {
     Delete(ServiceArgs),
     /// Set the health check of a service cluster
     ///
-    /// Replaces the whole check, and overrides bindings and named checks. It first probes the healthy instances
-    /// for a few seconds, and warns if one fails. `muster plugin inspect TYPE`
-    /// lists the settings of a type. Example: muster service check files HTTP path=/health
+    /// Replaces the whole check, and overrides bindings and named checks. It first probes the healthy
+    /// instances for a few seconds, and warns if one fails. `muster plugin inspect TYPE` lists the settings
+    /// of a type. Example: muster service check files HTTP path=/health
     Check(CheckArgs),
     /// Print the instances of a service, then every change
     ///
@@ -352,7 +352,8 @@ impl CheckArgs {
             }
             (None, None) => {
                 return Err(Failure::failed(format!(
-                    "cluster {} has no check of its own; for a named check, set `batches` in [health.checks.NAME]",
+                    "cluster {} has no check of its own; for a named check, set `batches` in \
+                     [health.checks.NAME]",
                     self.cluster
                 )));
             }

@@ -68,7 +68,8 @@ pub(super) fn with_headings(plugin: clap::Command) -> clap::Command {
     };
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n\
-         For operators, with a running node:\n{}\n\nFor authors, without a node:\n{}\n\nOptions:\n{{options}}",
+         For operators, with a running node:\n{}\n\nFor authors, without a node:\n{}\n\nOptions:\n\
+         {{options}}",
         list(false),
         list(true)
     );

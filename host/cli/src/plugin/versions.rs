@@ -1,4 +1,5 @@
-//! `muster plugin install|accept|rollout|rollback|quarantine|status`: manages plugin versions on a running node.
+//! `muster plugin install|accept|rollout|rollback|quarantine|status`: manages plugin versions on
+//! a running node.
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};

@@ -35,13 +35,15 @@ pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
         .map_err(|error| Failure::failed(format!("cannot move {} aside: {error}", locked.file.display())))?;
     print_line(&format!(
         "Moved the durable data to {}.\n\
-         Start the node: it rejoins in its old place and replicates all data from the other members. Delete that directory once `muster status` reports no problems.",
+         Start the node: it rejoins in its old place and replicates all data from the other members. Delete \
+         that directory once `muster status` reports no problems.",
         moved_to.display()
     ));
     Ok(exit::OK)
 }
 
-/// Checks that the member with this `status` belongs to a quorum of `group`. A quorum has every acknowledged write.
+/// Checks that the member with this `status` belongs to a quorum of `group`.
+/// A quorum has every acknowledged write.
 fn check_quorum(status: &StatusReport, group: Option<&str>) -> Result<(), Failure> {
     if let Some(group) = group.filter(|group| status.raft.group.as_deref() != Some(group)) {
         return Err(refusal(format!(
@@ -51,8 +53,8 @@ fn check_quorum(status: &StatusReport, group: Option<&str>) -> Result<(), Failur
     let voters = status.raft.members.iter().filter(|member| member.voter).count();
     if voters < MIN_VOTERS {
         return Err(refusal(format!(
-            "the group has {voters} voters, so it has no quorum without this one. Use `muster raft recover` on an intact member, \
-             or `muster restore`"
+            "the group has {voters} voters, so it has no quorum without this one. Use `muster raft recover` \
+             on an intact member, or `muster restore`"
         )));
     }
     if let Some(reason) = status.data_current.failure().or_else(|| status.writes_possible.failure()) {

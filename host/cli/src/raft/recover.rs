@@ -13,12 +13,17 @@ pub(crate) struct RecoverArgs {
     yes: bool,
 }
 
-const WARNING: &str = "This makes the node the only member of a new Raft group, with its current data. Do this only if a\n\
- majority of the members is permanently lost, and on one node only: the one whose last log entry has\n\
- the highest term and, among those, the highest index (compare with `muster raft doctor`).\n\
- \n  lost     acknowledged writes that this node had not received\n  kept     writes that this node had received, even unacknowledged ones\n  after    start this node, then start all others with empty data directories so that they join\n           and replicate all data. A former member that returns with its old data is rejected\n\
- \n\
- The data file is copied first. To proceed, repeat the command with --yes.";
+const WARNING: &str = "\
+This makes the node the only member of a new Raft group, with its current data. Do this only if a
+majority of the members is permanently lost, and on one node only: the one whose last log entry has
+the highest term and, among those, the highest index (compare with `muster raft doctor`).
+
+  lost     acknowledged writes that this node had not received
+  kept     writes that this node had received, even unacknowledged ones
+  after    start this node, then start all others with empty data directories so that they join
+           and replicate all data. A former member that returns with its old data is rejected
+
+The data file is copied first. To proceed, repeat the command with --yes.";
 
 pub(super) fn run(recover: &RecoverArgs) -> Result<u8, Failure> {
     let locked = recover.data_dir.lock_for_write()?;

@@ -61,7 +61,12 @@ impl RemoveMemberArgs {
         let StatusResponse::Members(members) = self.server.call(&GetStatus::of_cluster()).await?.data else {
             return Ok(None);
         };
-        let leads = |member: &&MemberReport| matches!(member.read_status(), Ok(Some(status)) if status.raft.role() == "leader");
+        let leads = |member: &&MemberReport| {
+            matches!(
+                member.read_status(),
+                Ok(Some(status)) if status.raft.role() == "leader"
+            )
+        };
         let Some(address) = members.iter().find(leads).map(|leader| leader.member.as_str()) else {
             return Ok(None);
         };

@@ -28,7 +28,8 @@ impl<T: DeserializeOwned> Received<T> {
         Ok(Self { data: T::deserialize(&json)?, json, headers: response.into_parts().0.headers })
     }
 
-    /// Returns the data with every string escaped, so that a line break in users' text cannot forge a line of output.
+    /// Returns the data with every string escaped, so that a line break in users' text cannot forge a
+    /// line of output.
     pub fn escaped(&self) -> Result<T, Failure> {
         T::deserialize(crate::escaped(&self.json)).map_err(Failure::failed)
     }
@@ -106,7 +107,8 @@ fn missing_permission(permission: &Value) -> Option<String> {
     let action = permission["action"].as_str()?;
     let resource = permission["resource"].as_str()?;
     Some(format!(
-        "the user lacks the permission to {action} {resource}: check the name, or ask an administrator to grant it"
+        "the user lacks the permission to {action} {resource}: check the name, or ask an administrator to \
+         grant it"
     ))
 }
 
@@ -115,8 +117,8 @@ fn denial(reason: &str) -> Option<&'static str> {
     Some(match reason {
         "unauthenticated" => "the credentials are missing or wrong: run `muster login`, or set MUSTER_TOKEN",
         "invalid-token" => {
-            "the token is revoked, mistyped or from another cluster, as after a restore: run `muster login` again, \
-             or check MUSTER_TOKEN"
+            "the token is revoked, mistyped or from another cluster, as after a restore: run `muster login` \
+             again, or check MUSTER_TOKEN"
         }
         "expired" => "the token has expired: run `muster login` again",
         "forbidden" => {

@@ -1,6 +1,7 @@
 //! Rewords the errors of the API for the command line. The API itself must keep Nacos's messages.
 
-/// A message of Nacos and its replacement. `{}` stands for a name. What a node adds after the message is kept.
+/// A message of Nacos and its replacement. `{}` stands for a name.
+/// What a node adds after the message is kept.
 const MESSAGES: [(&str, &str); 16] = [
     (
         "Param '{}' is illegal, illegal characters should not appear in the param.",

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 /// Metadata by group and data id.
 pub(super) type ArchiveMetadata = BTreeMap<(String, String), PublishMetadata>;
 
-/// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers every token, at about
-/// 100 bytes each, until it knows that they are not part of a key.
+/// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers
+/// every token, at about 100 bytes each, until it knows that they are not part of a key.
 const MAX_LOOKAHEAD: usize = 256 << 10;
 /// The fields of an item that are read.
 const FIELDS: [&str; 7] = ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey"];
@@ -156,7 +156,8 @@ pub(super) fn render(items: &[ArchiveItem]) -> String {
     text
 }
 
-/// Quotes a YAML scalar: a JSON string, in which the characters that YAML forbids or treats as line breaks are escaped too.
+/// Quotes a YAML scalar: a JSON string, in which the characters that YAML forbids or treats as line breaks
+/// are escaped too.
 fn quoted(value: &str) -> String {
     let mut quoted = String::new();
     for character in serde_json::Value::from(value).to_string().chars() {

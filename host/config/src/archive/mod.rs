@@ -24,7 +24,8 @@ const LEGACY_METADATA: &str = ".meta.yml";
 /// Maximum total size of the unpacked contents. An archive can expand to a thousand times its size.
 pub const MAX_UNPACKED_BYTES: u64 = 256 << 20;
 
-/// Maximum ratio of unpacked to packed bytes, beyond `BASE_UNPACKED_BYTES`. Configurations compress by a factor of 3 to 15.
+/// Maximum ratio of unpacked to packed bytes, beyond `BASE_UNPACKED_BYTES`.
+/// Configurations compress by a factor of 3 to 15.
 pub const MAX_EXPANSION: u64 = 32;
 /// Bytes that any archive may unpack to, however well they compress.
 const BASE_UNPACKED_BYTES: u64 = 32 << 20;

@@ -35,7 +35,8 @@ pub(super) struct ConnectionListener {
     pub(super) arrival: Arrival,
     /// Whether the client may have newer content than this member; see [`catch_up`](crate::catch_up).
     may_be_ahead: AtomicBool,
-    /// Whether the client has listened elsewhere before. If it has no content, it may then know of a deletion.
+    /// Whether the client has listened elsewhere before.
+    /// If it has no content, it may then know of a deletion.
     has_listened_before: AtomicBool,
     registrations: Mutex<HashMap<ConfigKey, Vec<ListenerRegistration>>>,
     /// One lease per key of `registrations`, modified only under its lock.
@@ -100,7 +101,8 @@ impl ConnectionListener {
         self.has_listened_before.store(true, Ordering::SeqCst);
     }
 
-    /// Returns whether changes are withheld from a registration with this MD5. A new client has nothing to lose.
+    /// Returns whether changes are withheld from a registration with this MD5. A new client has
+    /// nothing to lose.
     pub(super) fn withholds(&self, md5: &str) -> bool {
         self.may_be_ahead() && (!md5.is_empty() || self.has_listened_before.load(Ordering::SeqCst))
     }

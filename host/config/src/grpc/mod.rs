@@ -276,7 +276,8 @@ async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> Gr
     let reader = ConfigReader { tag, required_tag, ..reader(ctx.connection) };
     let key = validated_key(&name.tenant, &name.group, &name.data_id)?;
     ctx.authorize(&key)?;
-    // The Java SDK marks the read that updates a running listener. The notification may have come from another member.
+    // The Java SDK marks the read that updates a running listener.
+    // The notification may have come from another member.
     if ctx.request.header("notify").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         ctx.app.ensure_caught_up_with(ctx.connection).await?;
     }

@@ -1,8 +1,9 @@
 //! Changes that a Go or Python client may have forgotten.
 //!
-//! Both SDKs mark a configuration as current even if a notification has arrived meanwhile: Go after a listen response
-//! that does not name it, and Python after fetching it. The client would then keep the old content until its full
-//! check, five minutes later. So a change counts as known only once a listen request or response has named it.
+//! Both SDKs mark a configuration as current even if a notification has arrived meanwhile: Go after a listen
+//! response that does not name it, and Python after fetching it. The client would then keep the old content
+//! until its full check, five minutes later. So a change counts as known only once a listen request or
+//! response has named it.
 
 use super::MAX_NOTIFY_ATTEMPTS;
 use arcstr::ArcStr;
@@ -38,7 +39,8 @@ impl UnconfirmedChanges {
         std::mem::take(&mut self.changes)
     }
 
-    /// Starts a round, and returns the changes to notify again. The first round leaves the client time to react.
+    /// Starts a round, and returns the changes to notify again.
+    /// The first round leaves the client time to react.
     pub(super) fn next_round(&mut self) -> Vec<(ConfigKey, Option<ArcStr>)> {
         self.rounds = self.rounds.saturating_add(1);
         let count = if (2..=MAX_NOTIFY_ATTEMPTS).contains(&self.rounds) { MAX_REMINDERS } else { 0 };

@@ -1,4 +1,5 @@
-//! `/v3/admin/muster/configs`: searches the current and deleted configurations of all namespaces, and compares two.
+//! `/v3/admin/muster/configs`: searches the current and deleted configurations of all namespaces,
+//! and compares two.
 
 use super::filter::{ConfigFilter, description, namespace};
 use super::lists::{is_large, send_compressible, send_json};

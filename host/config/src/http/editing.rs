@@ -126,8 +126,8 @@ async fn history(call: &Call<'_>) -> Result<ConfigChanges, ApiError> {
         return Err(ApiError::illegal(format!("limit must be at most {MAX_HISTORY_LIMIT}")));
     }
     let page = call.app.configs.history(&key, 0, limit).await?;
-    // An insert records the new content, and other operations the previous one. So the result of an update is in
-    // the next record of the same version, or else it is the current content.
+    // An insert records the new content, and other operations the previous one. So the result of an update is
+    // in the next record of the same version, or else it is the current content.
     let mut newer: HashMap<&str, ConfigRevision> = HashMap::new();
     let items = page.records.iter().map(|(number, record)| {
         let recorded = ConfigRevision {

@@ -64,8 +64,8 @@ impl ConfigFilter {
             && self.kind.is_none_or(|kind| kind == version.kind)
     }
 
-    /// Returns whether every word is found in a name, the application, a tag or the description. A longer text than
-    /// [`MAX_WORDS`] can only be part of a content.
+    /// Returns whether every word is found in a name, the application, a tag or the description.
+    /// A longer text than [`MAX_WORDS`] can only be part of a content.
     pub(super) fn is_named(&self, key: &ConfigKey, version: &ConfigVersion) -> bool {
         if self.words.is_empty() || self.words.len() > MAX_WORDS {
             return self.words.is_empty();

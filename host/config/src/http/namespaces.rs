@@ -214,14 +214,15 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     if (configs > 0 || has_services) && !is_forced {
         let services = if has_services { " and services" } else { "" };
         let text = format!(
-            "namespace '{id}' still has {configs} configurations{services}: remove them first, or send force=true to delete \
-             only its name and description"
+            "namespace '{id}' still has {configs} configurations{services}: remove them first, or send \
+             force=true to delete only its name and description"
         );
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }
     if !is_forced && call.app.configs.index().proposals().has_waiting_in(id) {
         let text = format!(
-            "namespace '{id}' still has waiting proposals, whose approval would bring it back: reject them first"
+            "namespace '{id}' still has waiting proposals, whose approval would bring it back: reject \
+             them first"
         );
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }

@@ -322,8 +322,8 @@ async fn approve(call: &Call<'_>) -> Result<bool, ApiError> {
     let (proposal, is_whole, reason) = decision(call).await?;
     if !is_whole && !proposal.is_single_publish() {
         return Err(ApiError::illegal(
-            "this proposal does more than publish this configuration: review all of it in the console or with the \
-             current `muster`, or send whole=true",
+            "this proposal does more than publish this configuration: review all of it in the console or \
+             with the current `muster`, or send whole=true",
         ));
     }
     Box::pin(call.app.configs.approve(&proposal, &common::author(call), reason)).await?;

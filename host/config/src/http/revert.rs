@@ -23,8 +23,8 @@ enum RevertError {
     #[error("only an approved proposal can be reverted: this one has published nothing")]
     NotApproved,
     #[error(
-        "the proposal has not kept the earlier version of {key}, because it is from before the upgrade to 0.6.0 \
-         or replaced more than {} MiB: roll back each configuration from its history",
+        "the proposal has not kept the earlier version of {key}, because it is from before the upgrade to \
+         0.6.0 or replaced more than {} MiB: roll back each configuration from its history",
         MAX_BASE_BYTES >> 20
     )]
     BaseUnknown { key: ConfigKey },
@@ -107,8 +107,8 @@ async fn plan(call: &Call<'_>, proposal: &ProposedChange) -> Result<RevertPlan, 
     Ok(RevertPlan { namespace_id: first.namespace().to_owned(), comment, edits })
 }
 
-/// Binds an edit that restores a beta release to the formal version. Returns `None` if that has changed outside the
-/// proposal, because the clients of the beta release would lose that change.
+/// Binds an edit that restores a beta release to the formal version. Returns `None` if that has changed
+/// outside the proposal, because the clients of the beta release would lose that change.
 fn guard_beta(
     edit: ChangeEdit,
     proposal: &ProposedChange,
@@ -146,7 +146,8 @@ impl<'p> VersionStates<'p> {
         Self { edit, name, base, approved, current }
     }
 
-    /// Returns the edit that restores the base, without its content, or `None` if it would undo a later change.
+    /// Returns the edit that restores the base, without its content, or `None` if it would undo
+    /// a later change.
     fn opposite(&self) -> Option<ChangeEdit> {
         if !serve_the_same(self.approved.as_ref(), self.current.as_ref()) {
             return None;
@@ -178,7 +179,8 @@ impl<'p> VersionStates<'p> {
         })
     }
 
-    /// Sets `field` to a detail of the base if the proposal has edited it. Fails if it was edited again since.
+    /// Sets `field` to a detail of the base if the proposal has edited it.
+    /// Fails if it was edited again since.
     fn restore<T: PartialEq>(&self, field: &mut Option<T>, detail: fn(&ReviewedVersion) -> T) -> Option<()> {
         let [base, approved, current] =
             [&self.base, &self.approved, &self.current].map(|version| version.as_ref().map(detail));

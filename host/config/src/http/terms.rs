@@ -102,7 +102,8 @@ async fn promotion(call: &Call<'_>) -> Result<ConfigPromotion, ApiError> {
     let config =
         config.ok_or_else(|| ApiError::not_found(codes::RESOURCE_NOT_FOUND, "no such beta release"))?;
     let records = configs.history(&key, 0, MAX_SCANNED_RECORDS).await?.records;
-    // An imported beta release has no record of its creation, so the search must not pass the end of an earlier one.
+    // An imported beta release has no record of its creation, so the search must not pass the end of
+    // an earlier one.
     let start = records
         .iter()
         .position(|(_, record)| gray_name(record) == gray && record.operation != HistoryOp::Update)

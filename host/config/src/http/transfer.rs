@@ -28,7 +28,8 @@ use std::collections::{HashMap, HashSet};
 const IMPORTED: &str = "import success";
 const CLONED: &str = "Clone Completed Successfully";
 
-/// A transfer of at most this many bytes needs no slot. An export of this size fits in the buffer of its stream.
+/// A transfer of at most this many bytes needs no slot.
+/// An export of this size fits in the buffer of its stream.
 const SMALL_TRANSFER_BYTES: u64 = 192 << 10;
 /// Upper estimate of the bytes that a configuration adds to a transfer besides its content and key.
 const ITEM_OVERHEAD_BYTES: u64 = 1 << 10;
@@ -350,8 +351,8 @@ fn choose_secrets(call: &Call<'_>, keys: &mut Vec<ConfigKey>) -> Result<bool, Ap
         (None, None) => {}
         (None, Some((first, _))) => {
             let text = format!(
-                "the selection has secrets ({}, such as {first}): send secrets=include (--secrets include) to export \
-                 them in plain text, or secrets=skip to leave them out",
+                "the selection has secrets ({}, such as {first}): send secrets=include (--secrets include) \
+                 to export them in plain text, or secrets=skip to leave them out",
                 secrets.len()
             );
             return Err(ApiError::bad_request(codes::SECRETS_CHOICE_REQUIRED, text));

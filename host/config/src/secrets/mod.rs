@@ -114,8 +114,8 @@ impl ConfigService {
         }
     }
 
-    /// Returns the first key that all members have. One that does not respond is not waited for: if it lacks the
-    /// key, it reports that when it returns.
+    /// Returns the first key that all members have.
+    /// One that does not respond is not waited for: if it lacks the key, it reports that when it returns.
     pub(crate) async fn agreed_key(&self) -> Result<EncryptionKey, SecretError> {
         let keyring = self.index.keyring();
         let first = keyring.keys.first().ok_or(SecretError::NoKey)?;
@@ -127,7 +127,8 @@ impl ConfigService {
         })
     }
 
-    /// Returns the content to store and its MD5. Encrypts it if it `is_secret`, and records that in `metadata`.
+    /// Returns the content to store and its MD5. Encrypts it if it `is_secret`, and records
+    /// that in `metadata`.
     pub(crate) async fn stored_form(
         &self,
         key: &ConfigKey,
@@ -176,8 +177,8 @@ impl ConfigService {
         }
     }
 
-    /// Replaces the MD5s in the conditions of a change, which are those that clients see, with the stored ones.
-    /// One that no longer holds is replaced too, so that the log never has the digest of a secret.
+    /// Replaces the MD5s in the conditions of a change, which are those that clients see, with the stored
+    /// ones. One that no longer holds is replaced too, so that the log never has the digest of a secret.
     pub(crate) async fn translate_conditions(
         &self,
         key: &ConfigKey,

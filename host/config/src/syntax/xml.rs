@@ -1,6 +1,7 @@
 //! XML as the JDK's parser reads it by default: well-formed, without namespaces.
 //!
-//! Declarations in a DOCTYPE are only searched for the names of entities, and no entity is expanded or fetched.
+//! Declarations in a DOCTYPE are only searched for the names of entities, and no entity is
+//! expanded or fetched.
 
 use muster_spring::{MAX_TRACKED_NAMES, ParseResult, fail};
 use std::collections::HashSet;

@@ -99,8 +99,8 @@ pub enum AccessCommand {
 }
 
 impl AccessCommand {
-    /// Returns whether it only keeps track of logins and logouts, which are stored as keys. No API key has a colon in
-    /// its name.
+    /// Returns whether it only keeps track of logins and logouts, which are stored as keys.
+    /// No API key has a colon in its name.
     pub fn is_bookkeeping(&self) -> bool {
         matches!(self, Self::CreateKey { name, .. } | Self::DeleteKey { name } if name.contains(':'))
     }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-/// The time for which a client stays listed after its last request. Failed logins repeat within a minute, and heartbeats within seconds.
+/// The time for which a client stays listed after its last request.
+/// Failed logins repeat within a minute, and heartbeats within seconds.
 pub const LOCKOUT_RETENTION: Millis = Millis::from_secs(300);
 /// Maximum number of entries in a [`LockoutTable`].
 const MAX_ENTRIES: usize = 1_024;

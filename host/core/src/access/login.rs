@@ -36,6 +36,7 @@ pub struct Login {
 pub enum LoginEnded {
     /// The token expired. The password is still valid, so the client can get a new token.
     Expired,
-    /// The password changed, the user or key was removed, the key expired, or a provider's login was ended or has no role.
+    /// The password changed, the user or key was removed, the key expired, or a provider's login was ended or
+    /// has no role.
     Revoked,
 }

@@ -106,7 +106,8 @@ impl Principal {
         account_grant.or_else(|| self.anonymous.allows(action, resource.kind).then_some(Grant::Anonymous))
     }
 
-    /// Returns the permission that an authenticated caller would lack for this access if clients had to log in.
+    /// Returns the permission that an authenticated caller would lack for this access if clients had
+    /// to log in.
     pub fn lockout(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Lockout> {
         let account = self.account.as_ref().filter(|_| self.anonymous.clients)?;
         let would_be_denied = self.decide(action, resource) == Some(Grant::Anonymous)

@@ -1,7 +1,7 @@
 //! Names of the people and groups that an identity provider vouches for.
 //!
-//! Each kind of name has its own prefix, and the names of local users contain no colon. So no name at a provider can
-//! be taken for a local user, an API key, a group, or a person at the other provider.
+//! Each kind of name has its own prefix, and the names of local users contain no colon. So no name at a
+//! provider can be taken for a local user, an API key, a group, or a person at the other provider.
 
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,8 @@ impl Provider {
         is_valid(name, MAX_PERSON_CHARS).then(|| format!("{}:{name}", self.as_str()))
     }
 
-    /// Returns the name under which a group has roles, such as `oidc-group:dev`, or `None` if the name is invalid.
+    /// Returns the name under which a group has roles, such as `oidc-group:dev`, or `None` if the
+    /// name is invalid.
     pub fn group(self, name: &str) -> Option<String> {
         is_valid(name, MAX_GROUP_CHARS).then(|| format!("{}-group:{name}", self.as_str()))
     }

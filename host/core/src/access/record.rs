@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Prefix of the keys that stand for logouts and known logins. No API key has it, because their names contain no colon.
+/// Prefix of the keys that stand for logouts and known logins.
+/// No API key has it, because their names contain no colon.
 pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// The role with all permissions. Source: Nacos `AuthConstants.GLOBAL_ADMIN_ROLE`.

@@ -1,7 +1,7 @@
 //! Selects the date from this machine's clock and those of the other members.
 //!
-//! A clock is represented by its *offset*: the date that it shows minus this node's uptime. The offset of a correct clock
-//! is constant, so a reading stays valid until that clock is set.
+//! A clock is represented by its *offset*: the date that it shows minus this node's uptime.
+//! The offset of a correct clock is constant, so a reading stays valid until that clock is set.
 
 use super::owner::NodeId;
 use crate::time::Millis;

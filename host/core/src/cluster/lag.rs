@@ -4,8 +4,8 @@ use crate::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// Time for which a committed entry may be missing before a member is stale. Far more than a disk, an election or
-/// a burst of writes delays a healthy member.
+/// Time for which a committed entry may be missing before a member is stale.
+/// Far more than a disk, an election or a burst of writes delays a healthy member.
 pub const STALE_AFTER: Millis = Millis::from_secs(15);
 
 /// Whether a member is stale, and what it does about it.
@@ -28,7 +28,8 @@ pub enum Lag {
 pub struct Backlog(VecDeque<(u64, Millis)>);
 
 impl Backlog {
-    /// Records an observation, and returns the age of the oldest missing entry. It is exact up to [`STALE_AFTER`].
+    /// Records an observation, and returns the age of the oldest missing entry.
+    /// It is exact up to [`STALE_AFTER`].
     pub fn observe(&mut self, now: Millis, applied: u64, committed: u64) -> Millis {
         if self.0.back().is_none_or(|(index, _)| *index < committed) {
             self.0.push_back((committed, now));

@@ -36,8 +36,9 @@ pub struct LedgerEntry {
     pub bucket: u8,
 }
 
-/// Position of a publication in the ledger. Those of a service are adjacent, so a member that loads them builds each list
-/// once, and a search compares few texts. The order survives a restart, because another member may be paging through it.
+/// Position of a publication in the ledger. Those of a service are adjacent, so a member that loads them
+/// builds each list once, and a search compares few texts. The order survives a restart, because another
+/// member may be paging through it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
     service_hash: u64,
@@ -68,7 +69,8 @@ pub struct VersionLedger {
 }
 
 impl VersionLedger {
-    /// Creates a ledger whose tombstones outlast `longest_isolation`, so that a member that returns restores nothing.
+    /// Creates a ledger whose tombstones outlast `longest_isolation`, so that a member that
+    /// returns restores nothing.
     pub fn new(longest_isolation: Millis) -> Self {
         Self { longest_isolation, ..Self::default() }
     }

@@ -42,8 +42,8 @@ pub enum SeedStanding {
     Shared,
     /// With neither: its connection has ended, and it may be on its way to the other registry.
     Departed,
-    /// With neither: it has left the other registry, and may be restarting. The seed is hidden, and only kept for its
-    /// operators' values.
+    /// With neither: it has left the other registry, and may be restarting.
+    /// The seed is hidden, and only kept for its operators' values.
     Expired,
 }
 
@@ -59,7 +59,8 @@ pub struct SeedRecord {
     /// Whether the other registry no longer lists it.
     #[serde(default)]
     pub is_omitted: bool,
-    /// For how long the last change of its weight or flag counts as recent: from its omission, or else from now.
+    /// For how long the last change of its weight or flag counts as recent: from its omission, or
+    /// else from now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recent_for: Option<Millis>,
     /// The name of the other registry.

@@ -1,7 +1,8 @@
 //! Membership and Distro replication, without networking.
 //!
-//! [`members`] tracks the member list, [`fitness`] decides whether a member serves, and [`owner`] assigns each
-//! client to one that does. The rest is Distro, which replicates ephemeral data so that every node can serve reads.
+//! [`members`] tracks the member list, [`fitness`] decides whether a member serves, and [`owner`] assigns
+//! each client to one that does. The rest is Distro, which replicates ephemeral data so that every node can
+//! serve reads.
 //!
 //! The unit of replication is a *publication*: one client's instances in one service ([`record`]). Every
 //! write has a [`version`] and the highest wins, so records may arrive late, twice or out of order. A removal

@@ -31,8 +31,8 @@ pub enum WriteImpact {
 }
 
 impl Quorum {
-    /// Describes a group of `voters` of which `up` respond. A leader may not have noticed yet that it lost its
-    /// majority, so `has_leader` alone does not make the quorum available.
+    /// Describes a group of `voters` of which `up` respond. A leader may not have noticed yet that it lost
+    /// its majority, so `has_leader` alone does not make the quorum available.
     pub const fn new(voters: usize, up: usize, has_leader: bool) -> Self {
         let needed = voters / 2 + 1;
         Self { available: has_leader && up >= needed, voters, up, needed }

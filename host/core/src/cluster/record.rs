@@ -87,7 +87,8 @@ impl PublicationState {
 pub enum RemovalReason {
     /// The client deregistered it.
     Withdrawn,
-    /// The client's connection ended. It is sent as `Withdrawn`, because older members reject unknown reasons.
+    /// The client's connection ended.
+    /// It is sent as `Withdrawn`, because older members reject unknown reasons.
     #[serde(rename(serialize = "withdrawn"), skip_deserializing)]
     Disconnected,
     /// One node saw its heartbeat time out. A node that still receives heartbeats may object.

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 /// Low bits of a stamp that hold the counter. They allow 1,024 writes per millisecond before stamps run ahead
 /// of the clock.
 const COUNTER_BITS: u32 = 16;
-/// Minimum distance between the stamps of two client writes. A timeout or an objection adds 1 to a publication's stamp, which
-/// must not lift it above a later registration of the same instance.
+/// Minimum distance between the stamps of two client writes. A timeout or an objection adds 1 to a
+/// publication's stamp, which must not lift it above a later registration of the same instance.
 const STAMP_STEP: u64 = 64;
-/// Stamps further ahead of the local clock come from no clock, and are rejected so that stamps cannot overflow. Those of
-/// a wrong clock are accepted, because its writes must not be lost.
+/// Stamps further ahead of the local clock come from no clock, and are rejected so that stamps cannot
+/// overflow. Those of a wrong clock are accepted, because its writes must not be lost.
 pub const MAX_CLOCK_SKEW: Millis = Millis::from_secs(1_000 * 365 * 24 * 3600);
 /// Subtracted from observed times. Otherwise rounding would let two nodes push each other ahead.
 const ROUNDING: Millis = Millis(2);
@@ -35,8 +35,9 @@ impl Version {
 
 /// Issues the versions of one node.
 ///
-/// Stamps never decrease. Once one is ahead of the date, because some clock was wrong, all nodes count the time from that
-/// stamp on. So the later of two writes still wins, even if its node has not yet seen the earlier one.
+/// Stamps never decrease. Once one is ahead of the date, because some clock was wrong, all nodes count the
+/// time from that stamp on. So the later of two writes still wins, even if its node has not yet seen the
+/// earlier one.
 #[derive(Clone, Debug)]
 pub struct HybridClock {
     node: NodeId,
@@ -51,7 +52,8 @@ impl HybridClock {
         Self { node, last: 0, lead: i64::MIN }
     }
 
-    /// Returns a version above all that were issued or observed. `date` is the date at the running time `now`.
+    /// Returns a version above all that were issued or observed.
+    /// `date` is the date at the running time `now`.
     pub fn next(&mut self, now: Millis, date: Millis) -> Version {
         let continued = now.shifted(self.lead);
         let time = if continued > date + TOLERANCE { continued } else { date };

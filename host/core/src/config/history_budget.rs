@@ -1,6 +1,8 @@
-//! Shares the history's size limit between namespaces: the largest ones lose their oldest records first (max-min fairness).
+//! Shares the history's size limit between namespaces: the largest ones lose their oldest records first
+//! (max-min fairness).
 //!
-//! One node makes the plan from two scans of the history and replicates the result, so applying it needs no accounting.
+//! One node makes the plan from two scans of the history and replicates the result, so applying it
+//! needs no accounting.
 
 use super::ConfigKey;
 use serde::{Deserialize, Serialize};

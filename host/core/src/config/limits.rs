@@ -24,7 +24,8 @@ pub enum InvalidConfig {
     Tag(String),
     /// An entry of a beta list can match no client.
     #[error(
-        "invalid betaIps: {0:?} is not a client's IP address. List single addresses, without ports, ranges or host names"
+        "invalid betaIps: {0:?} is not a client's IP address. List single addresses, without ports, ranges \
+         or host names"
     )]
     Address(String),
     /// There are too many tags.

@@ -3,8 +3,8 @@
 //! A proposal is a row of its own, not a version of a configuration, so nothing that serves, lists or copies
 //! versions can see it. The row and its texts outlive the decision.
 //!
-//! Release 0.4.0 has one slot per configuration instead, a [`Proposal`], which loses its text when it ends. Slots are
-//! written only while such a member votes. Readers see both forms as a [`ProposedChange`].
+//! Release 0.4.0 has one slot per configuration instead, a [`Proposal`], which loses its text when it ends.
+//! Slots are written only while such a member votes. Readers see both forms as a [`ProposedChange`].
 
 use super::{ConfigKey, ConfigOp, ConfigVersion, GrayRule, Md5, PublishMetadata, Seal};
 use crate::time::Millis;
@@ -84,7 +84,8 @@ impl ProposedChange {
         self.edits.iter().map(|edit| &edit.key)
     }
 
-    /// Returns the position, configuration, stored MD5, stored size and seal of each proposed content and base.
+    /// Returns the position, configuration, stored MD5, stored size and seal of each proposed
+    /// content and base.
     pub fn texts(&self) -> impl Iterator<Item = (usize, &ConfigKey, Md5, u64, Option<&Seal>)> {
         let proposed = self.edits.iter().enumerate().filter_map(|(position, edit)| match &edit.op {
             ConfigOp::Publish { md5, metadata, .. } => {

@@ -1,11 +1,12 @@
 //! The versions on which a proposal is based.
 //!
-//! A proposal has its own copies, because the history may be pruned before the proposal is forgotten. They are
-//! encrypted and removed together with its other texts.
+//! A proposal has its own copies, because the history may be pruned before the proposal is forgotten.
+//! They are encrypted and removed together with its other texts.
 
 use super::{BaseVersion, Config, ConfigKey, ConfigOp, GrayRule, GrayVersion, ProposedChange, ProposedEdit};
 
-/// Maximum size in bytes of the bases of one proposal. Bounds what a short command, such as a deletion, copies.
+/// Maximum size in bytes of the bases of one proposal.
+/// Bounds what a short command, such as a deletion, copies.
 pub const MAX_BASE_BYTES: u64 = 4 << 20;
 
 impl BaseVersion {

@@ -160,7 +160,8 @@ pub struct ConfigVersion {
 pub struct Seal {
     /// Fingerprint of the key.
     pub key: Box<str>,
-    /// The MD5 and size of the plain text, encrypted: the digest of a short password can be reversed by guessing.
+    /// The MD5 and size of the plain text, encrypted: the digest of a short password can be
+    /// reversed by guessing.
     pub digest: Box<str>,
     /// Whether the MD5 and size of this copy of the version were replaced with those of the plain text.
     #[serde(skip)]
@@ -189,8 +190,8 @@ impl ConfigVersion {
         self.annotations.as_ref().map_or(&[], |annotations| &annotations.tags)
     }
 
-    /// Returns the type that this gray version gives `formal` when it is promoted. Text is the default of a gray
-    /// version that names no type, so it changes nothing.
+    /// Returns the type that this gray version gives `formal` when it is promoted.
+    /// Text is the default of a gray version that names no type, so it changes nothing.
     pub fn promoted_kind(&self, formal: Option<&Self>) -> ConfigType {
         formal.filter(|_| self.kind == ConfigType::Text).unwrap_or(self).kind
     }

@@ -1,14 +1,15 @@
 //! Secrets: configurations that the node encrypts before it stores them.
 //!
-//! The stored content of a secret is cipher text, and so are its stored MD5 and size. Commands are therefore applied,
-//! and data is verified and restored, without a key.
+//! The stored content of a secret is cipher text, and so are its stored MD5 and size.
+//! Commands are therefore applied, and data is verified and restored, without a key.
 
 use super::{Config, ConfigVersion};
 use crate::scope::{Names, Scope};
 
 /// Maximum size of the plain text of a secret.
 pub const MAX_SECRET_BYTES: usize = 1 << 20;
-/// Nacos's encryption plugins act on data ids with this prefix, so users take such a configuration for encrypted.
+/// Nacos's encryption plugins act on data ids with this prefix, so users take such a
+/// configuration for encrypted.
 pub const CIPHER_PREFIX: &str = "cipher-";
 
 impl ConfigVersion {

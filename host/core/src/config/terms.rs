@@ -13,8 +13,8 @@ pub struct EditTerms {
     pub comment: Option<Box<str>>,
     /// If set, the content of a publish is stored in the slot of its configuration instead.
     pub proposal: Option<Box<NewProposal>>,
-    /// Whether a publish stores the current content under another key. It keeps the metadata, the author, the date and a
-    /// waiting proposal.
+    /// Whether a publish stores the current content under another key.
+    /// It keeps the metadata, the author, the date and a waiting proposal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_reencryption: bool,
     /// The stored MD5 of the secret that a publish replaces, if both have the same plain text.

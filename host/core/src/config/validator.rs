@@ -45,8 +45,8 @@ impl ValidatorBinding {
     }
 }
 
-/// `GROUP/NAME` of a configuration with rules. `NAME` may contain `{group}` and `{data-id}`, which stand for the
-/// configuration that is checked.
+/// `GROUP/NAME` of a configuration with rules.
+/// `NAME` may contain `{group}` and `{data-id}`, which stand for the configuration that is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RulesName {
     group: String,

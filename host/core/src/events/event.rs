@@ -100,7 +100,8 @@ pub struct ReleaseNote {
     pub location: ProposalLocation,
 }
 
-/// The detail that the summary of an event adds for people. It may differ between members, so it is in no field.
+/// The detail that the summary of an event adds for people.
+/// It may differ between members, so it is in no field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProposalLocation {
     /// The display name of the namespace, if it has one.

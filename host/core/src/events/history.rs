@@ -127,8 +127,8 @@ impl HealthHistory {
         self.recorded_since
     }
 
-    /// Moves all times by `offset` milliseconds, after the date jumped by as much. Everything keeps its age, so a
-    /// wrong date neither pushes the history out of its 24 hours nor leaves part of it in the future.
+    /// Moves all times by `offset` milliseconds, after the date jumped by as much. Everything keeps its age,
+    /// so a wrong date neither pushes the history out of its 24 hours nor leaves part of it in the future.
     pub fn shift(&mut self, offset: i64) {
         let tracks = self.instances.all.values_mut().chain(self.services.all.values_mut());
         tracks.for_each(|track| track.shift(offset));

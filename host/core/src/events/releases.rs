@@ -6,7 +6,8 @@ use crate::cluster::owner::hash;
 use crate::config::{ProposalOutcome, ProposedChange};
 use crate::time::Millis;
 
-/// Returns the event for the state that `proposal` has just reached. Its subject is the first edit's configuration.
+/// Returns the event for the state that `proposal` has just reached.
+/// Its subject is the first edit's configuration.
 pub fn release_event(at: Millis, proposal: &ProposedChange, location: ProposalLocation) -> Option<Event> {
     let (kind, outcome, user, message) = match &proposal.decision {
         None => (EventKind::ReleaseProposed, None, Some(proposal.author.clone()), proposal.comment.clone()),

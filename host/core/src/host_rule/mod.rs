@@ -29,7 +29,8 @@ enum HostPattern {
 /// Error for a malformed [`HostRule`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text:?} is not a host with ports, such as \"auth.example:443\", \"10.1.0.0/16:8000-8100\" or \"[fd00::/8]:*\"{hint}"
+    "{text:?} is not a host with ports, such as \"auth.example:443\", \"10.1.0.0/16:8000-8100\" or \
+     \"[fd00::/8]:*\"{hint}"
 )]
 pub struct InvalidHostRule {
     text: String,

@@ -65,8 +65,8 @@ impl InstanceCause {
 }
 
 impl Naming {
-    /// Returns up to `max` unhealthy instances of a service whose cause this node knows, because it probes them
-    /// or tracks their client.
+    /// Returns up to `max` unhealthy instances of a service whose cause this node knows, because it probes
+    /// them or tracks their client.
     pub fn causes(
         &self,
         now: Millis,

@@ -4,8 +4,8 @@ use crate::ids::ClientId;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 
-/// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice. The margin
-/// keeps one that changes little from being resized over and over.
+/// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice.
+/// The margin keeps one that changes little from being resized over and over.
 pub(super) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
     map.shrink_to(map.len() + map.len() / 8);
 }

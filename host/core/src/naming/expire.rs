@@ -148,14 +148,24 @@ impl Naming {
         }
         if self.switches.health_check_enabled {
             if silent > removed && self.options.expire_instance {
-                tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
+                tracing::info!(
+                    %service,
+                    %client,
+                    silent_ms = silent.0,
+                    "instance removed: heartbeat timed out"
+                );
                 self.unpublish(now, client, service, true);
                 self.record_write(now, client, service, WriteOrigin::Node);
                 self.drop_empty_client(client);
                 return;
             }
             if silent > unhealthy && instance.healthy {
-                tracing::info!(%service, %client, silent_ms = silent.0, "instance unhealthy: heartbeat timed out");
+                tracing::info!(
+                    %service,
+                    %client,
+                    silent_ms = silent.0,
+                    "instance unhealthy: heartbeat timed out"
+                );
                 self.registry.set_health(client, service, false);
                 self.mark_changed(now, service);
                 self.record_write(now, client, service, WriteOrigin::Node);
@@ -182,7 +192,8 @@ impl Naming {
         self.wheel.insert(due, Timer::Heartbeat(client.clone(), service.clone()));
     }
 
-    /// Handles the idle timer of an HTTP client or a retained connection, and removes the client if it has timed out.
+    /// Handles the idle timer of an HTTP client or a retained connection, and removes the client if it
+    /// has timed out.
     pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
         let is_due = |client: &&ClientEntry| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
@@ -292,7 +303,8 @@ impl Naming {
         }
         let is_starting = self.is_in_restart_hold(now);
         for (row, since) in &mut self.orphans {
-            // Facts outlive their instance after a lost write. While the node starts, it may only be missing here.
+            // Facts outlive their instance after a lost write.
+            // While the node starts, it may only be missing here.
             if !is_starting && let RowKey::Overlay(service, id) = row {
                 self.checks.end_facts(self.registry.view(service), id);
             }

@@ -2,9 +2,10 @@
 //!
 //! - A member that has withdrawn owns no checks and no heartbeats.
 //! - A member pushes no list that it would refuse to a query.
-//! - A member that misses durable writes proposes no verdicts: it may be the one that cannot reach the targets.
-//! - A member without a quorum takes the silence of the others for no evidence about their clients. It keeps those
-//!   for [`isolation_grace`](super::NamingOptions::isolation_grace), and expires only its own.
+//! - A member that misses durable writes proposes no verdicts: it may be the one that cannot
+//!   reach the targets.
+//! - A member without a quorum takes the silence of the others for no evidence about their clients.
+//!   It keeps those for [`isolation_grace`](super::NamingOptions::isolation_grace), and expires only its own.
 
 use super::Naming;
 use crate::cluster::fitness::Fitness;
@@ -31,8 +32,8 @@ impl Naming {
         }
     }
 
-    /// Returns whether the clients of other members must not expire, because this one may be cut off from them, or has
-    /// yet to take them over.
+    /// Returns whether the clients of other members must not expire, because this one may be cut off from
+    /// them, or has yet to take them over.
     pub(super) fn keeps_clients_of_others(&self, now: Millis) -> bool {
         self.is_reassigning()
             || self.no_quorum_since.map(|since| now.since(since)).is_some_and(|elapsed| {

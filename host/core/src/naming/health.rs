@@ -19,7 +19,8 @@ impl Naming {
         self.checks.complete_probe(now, &self.registry, id, report);
     }
 
-    /// Records that a running probe only waits for its target. It no longer counts towards `ProbeLimits::busy`.
+    /// Records that a running probe only waits for its target.
+    /// It no longer counts towards `ProbeLimits::busy`.
     pub fn mark_probe_idle(&mut self, now: Millis, id: TargetId) {
         self.checks.mark_probe_idle(now, &self.registry, id);
     }
@@ -29,8 +30,8 @@ impl Naming {
         self.checks.receive_opinions(now, &self.registry, id, outcomes);
     }
 
-    /// Applies new rules and named checks to all instances. Their health stays as it is until the next verdict,
-    /// except that an ephemeral instance which loses its check becomes healthy.
+    /// Applies new rules and named checks to all instances. Their health stays as it is until the next
+    /// verdict, except that an ephemeral instance which loses its check becomes healthy.
     pub fn replace_check_rules(&mut self, now: Millis, rules: CheckRules) {
         self.checks.replace_rules(now, &mut self.registry, rules);
     }
@@ -45,7 +46,8 @@ impl Naming {
         self.checks.fact_samples(&self.registry)
     }
 
-    /// Returns how the instances that this node probes differ from the services that are `known` to be unchecked.
+    /// Returns how the instances that this node probes differ from the services that are `known`
+    /// to be unchecked.
     pub fn unchecked_report(&mut self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
         self.checks.unchecked_report(&self.registry, known)
     }
@@ -71,7 +73,8 @@ impl Naming {
         (profile, origins)
     }
 
-    /// Returns the target, checker and timeout of the probe that `instance` would get if `settings` were saved.
+    /// Returns the target, checker and timeout of the probe that `instance` would get if
+    /// `settings` were saved.
     pub fn unsaved_probe(
         &self,
         service: &ServiceKey,

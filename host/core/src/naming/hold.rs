@@ -16,8 +16,8 @@ impl Naming {
         now < self.hold_end
     }
 
-    /// Returns whether this member may lack providers from before a restart: it has loaded no complete data, and they
-    /// have had no time to return, or could not because it has never been ready.
+    /// Returns whether this member may lack providers from before a restart: it has loaded no complete data,
+    /// and they have had no time to return, or could not because it has never been ready.
     pub(super) fn awaits_providers(&self, now: Millis) -> bool {
         let was_never_ready = !self.fitness.has_caught_up && !self.fitness.is_ready();
         self.distro.is_some()
@@ -25,8 +25,8 @@ impl Naming {
             && (self.is_in_restart_hold(now) || was_never_ready)
     }
 
-    /// Extends the hold of a member that has restarted in isolation, since most providers are with members that it
-    /// cannot hear. Once it has a quorum, they get the usual time.
+    /// Extends the hold of a member that has restarted in isolation, since most providers are with members
+    /// that it cannot hear. Once it has a quorum, they get the usual time.
     pub(super) fn adjust_hold(&mut self, now: Millis) {
         if self.fitness.has_quorum {
             self.hold_end = self.hold_end.min(now + self.options.restart_hold);
@@ -43,7 +43,8 @@ impl Naming {
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
         self.held_empty_pushes += 1;
-        tracing::debug!(%service, subscribers = to.len(), "holding back an empty list: no instance has registered since startup");
+        tracing::debug!(%service, subscribers = to.len(), "holding back an empty list: no instance has \
+            registered since startup");
         let waiting = self.held.entry(service.clone()).or_default();
         waiting.extend(to.iter().map(|to| to.client.clone()));
     }

@@ -1,8 +1,8 @@
 //! Carries operators' values over from another registry, when a provider replaces its [seed](super::seeds).
 //!
-//! Nacos shows an instance only with its overrides applied. What differs between the seed and the registration is
-//! therefore an operator's, provided that both come from the same deployment, and that the provider has not chosen the
-//! value itself.
+//! Nacos shows an instance only with its overrides applied. What differs between the seed and the
+//! registration is therefore an operator's, provided that both come from the same deployment, and that the
+//! provider has not chosen the value itself.
 
 use super::overrides::operator_part;
 use super::{Effect, Naming};
@@ -16,19 +16,20 @@ const OWN_PREFIX: &str = "muster.";
 /// Metadata keys that Dubbo sets anew at every start.
 const PROCESS_KEYS: [&str; 2] = ["timestamp", "pid"];
 
-/// Returns the pairs that a deployment or an operator has set. An empty value may stand for a null that Nacos omits.
+/// Returns the pairs that a deployment or an operator has set.
+/// An empty value may stand for a null that Nacos omits.
 fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
     metadata.iter().filter(|(key, value)| {
         !key.starts_with(OWN_PREFIX) && !PROCESS_KEYS.contains(key) && !value.is_empty()
     })
 }
 
-/// Returns the values of `seed` that `registered` lacks. A provider that registers disabled, or with a weight other than
-/// the default, manages that value itself.
+/// Returns the values of `seed` that `registered` lacks.
+/// A provider that registers disabled, or with a weight other than the default, manages that value itself.
 ///
 /// # Errors
-/// Returns a registered key that the seed lacks or has another value for. The provider may have been redeployed, so
-/// any difference may be its own.
+/// Returns a registered key that the seed lacks or has another value for.
+/// The provider may have been redeployed, so any difference may be its own.
 fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, &'a str> {
     if let Some((key, _)) =
         pairs(&registered.metadata).find(|(key, value)| seed.metadata.get(key) != Some(value))
@@ -44,11 +45,11 @@ fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, 
 }
 
 impl Naming {
-    /// Keeps what the seeds of `instances` have in addition as overrides, unless an operator has set some here. Call
-    /// this before the instances are published.
+    /// Keeps what the seeds of `instances` have in addition as overrides, unless an operator has set some
+    /// here. Call this before the instances are published.
     ///
-    /// Every member applies them at once, so that a drained instance is never listed without them. The member that
-    /// received the registration, for which `is_direct` holds, commits them.
+    /// Every member applies them at once, so that a drained instance is never listed without them.
+    /// The member that received the registration, for which `is_direct` holds, commits them.
     pub(super) fn inherit_overrides(
         &mut self,
         service: &ServiceKey,
@@ -73,7 +74,8 @@ impl Naming {
                 Err(key) if is_direct => {
                     tracing::info!(
                         %service, instance = id, key, seed_weight = seed.weight, seed_enabled = seed.enabled,
-                        "a provider registered other metadata than its seed has; keeping none of the seed's values"
+                        "a provider registered other metadata than its seed has; keeping none of the \
+                         seed's values"
                     );
                     continue;
                 }

@@ -1,14 +1,15 @@
-//! Last-known instances from before a restart, [retained](super::retention) until their providers register again.
+//! Last-known instances from before a restart, [retained](super::retention) until their
+//! providers register again.
 //!
 //! They are listed for the [restart hold](super::NamingOptions::restart_hold). No client owns them,
 //! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
 //! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
 //! subscribers are notified.
 //!
-//! A member restores them only if its initial load brings no data that were complete after they were saved, as when
-//! all members restart together, and discards them if a later load does. A deregistration removes one only on the
-//! member that receives it. Such a member also borrows the instances that others saved later, and lists them no longer
-//! than those do.
+//! A member restores them only if its initial load brings no data that were complete after they were saved,
+//! as when all members restart together, and discards them if a later load does. A deregistration removes one
+//! only on the member that receives it. Such a member also borrows the instances that others saved later, and
+//! lists them no longer than those do.
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
@@ -105,7 +106,8 @@ impl LastKnownInstances {
         with_ends.flat_map(|(all, end)| all.into_iter().flat_map(BTreeMap::keys).map(move |key| (key, end)))
     }
 
-    /// Keeps the borrowed instances at least `until` then, as their members do when they see the same client return.
+    /// Keeps the borrowed instances at least `until` then, as their members do when they see the
+    /// same client return.
     pub(super) fn keep_borrowed(&mut self, until: Millis) {
         self.borrowed_until = self.borrowed_until.max(until);
     }
@@ -136,8 +138,8 @@ impl LastKnownInstances {
         replaced
     }
 
-    /// Removes and returns the instances that `instance` replaces. An HTTP client has one instance per address, so it
-    /// matches any service cluster; a connection must match the cluster too.
+    /// Removes and returns the instances that `instance` replaces. An HTTP client has one instance per
+    /// address, so it matches any service cluster; a connection must match the cluster too.
     fn take_registered(
         &mut self,
         client: &ClientId,
@@ -203,7 +205,8 @@ impl SavedLists {
         taken
     }
 
-    /// Returns the instances of one message that follow `after`, and the key of the last one if there may be more.
+    /// Returns the instances of one message that follow `after`, and the key of the last one if there
+    /// may be more.
     fn page(&self, after: Option<&LastKnownKey>) -> (Lists, Option<LastKnownKey>) {
         let start = after.map_or(Bound::Unbounded, |(service, _)| Bound::Included(service));
         let mut lists = Lists::new();
@@ -256,8 +259,8 @@ impl Naming {
         self.registry.last_known.own.saved_at = saved_at;
     }
 
-    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent data that
-    /// supersede them.
+    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent
+    /// data that supersede them.
     pub fn needs_last_known(&self, now: Millis) -> bool {
         let [own_end, _] = self.registry.last_known.ends(self.hold_end);
         now < own_end
@@ -270,8 +273,8 @@ impl Naming {
         self.discard_last_known(now);
     }
 
-    /// Lists last-known instances until they register again or the restart hold ends. Call this after the initial
-    /// load, and before the node serves.
+    /// Lists last-known instances until they register again or the restart hold ends.
+    /// Call this after the initial load, and before the node serves.
     pub fn restore_last_known(
         &mut self,
         now: Millis,
@@ -289,8 +292,8 @@ impl Naming {
         }
     }
 
-    /// Records that all saved instances have been restored, or that none are needed. A member may then borrow those of
-    /// the others, until [`Naming::is_loaded`].
+    /// Records that all saved instances have been restored, or that none are needed.
+    /// A member may then borrow those of the others, until [`Naming::is_loaded`].
     pub fn finish_restore(&mut self, now: Millis) {
         let last_known = &mut self.registry.last_known;
         last_known.is_restored = true;
@@ -373,7 +376,8 @@ impl Naming {
         }
     }
 
-    /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that has missed this.
+    /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that
+    /// has missed this.
     pub(super) fn record_removal(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
         if self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED {
             self.registry.last_known.removed.insert((service.clone(), ip.into(), port));
@@ -393,8 +397,9 @@ impl Naming {
         }
     }
 
-    /// Lists the ephemeral `instances` that the registry `source` has for `service`, except those whose providers have
-    /// registered here. Seeds of an earlier call that are not among them are removed after the grace period.
+    /// Lists the ephemeral `instances` that the registry `source` has for `service`, except those whose
+    /// providers have registered here. Seeds of an earlier call that are not among them are removed after the
+    /// grace period.
     ///
     /// # Errors
     /// Returns a [`SeedError`] without changing anything.
@@ -445,8 +450,8 @@ impl Naming {
         }
     }
 
-    /// In a two-way link, keeps the instances of a connection that has ended listed for the grace period: their
-    /// provider may be moving to the other registry.
+    /// In a two-way link, keeps the instances of a connection that has ended listed for the grace period:
+    /// their provider may be moving to the other registry.
     pub(super) fn keep_departed(&mut self, now: Millis, service: &ServiceKey, instances: &[Arc<Instance>]) {
         if !self.registry.last_known.seeds.is_linked(service) {
             return;
@@ -473,15 +478,17 @@ impl Naming {
         }
     }
 
-    /// A seeded service exists like any other, and its list is pushed even if it becomes empty during the restart hold.
+    /// A seeded service exists like any other, and its list is pushed even if it becomes empty during
+    /// the restart hold.
     pub(super) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(now, service);
     }
 
-    /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has replaced them,
-    /// they are reported as lost. The kind of their clients is not stored, so the cause is that they were not heard from.
+    /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has
+    /// replaced them, they are reported as lost. The kind of their clients is not stored, so the cause is
+    /// that they were not heard from.
     pub(super) fn discard_last_known(&mut self, now: Millis) {
         if !self.awaits_providers(now) {
             self.registry.last_known.removed = HashSet::new();

@@ -89,8 +89,8 @@ use ring::Ring;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Maximum number of services or instances that one step handles of a job that grows with the registry. The rest
-/// is due at once, so that requests run in between.
+/// Maximum number of services or instances that one step handles of a job that grows with the registry.
+/// The rest is due at once, so that requests run in between.
 const MAX_STEP_ITEMS: usize = 1_024;
 /// The [deadline](Naming::next_deadline) while such a job has more steps to run.
 pub const JOB_IN_PROGRESS: Millis = Millis(0);

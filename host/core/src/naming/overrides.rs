@@ -57,7 +57,8 @@ pub(super) fn operator_part(overlay: &Overlay) -> Option<Overlay> {
 }
 
 impl Naming {
-    /// Returns the overlay's metadata that replaces an instance's overrides with `metadata`, and keeps its check's results.
+    /// Returns the overlay's metadata that replaces an instance's overrides with `metadata`, and keeps its
+    /// check's results.
     pub fn with_check_results(&self, service: &ServiceKey, id: &str, metadata: &Metadata) -> Metadata {
         let stored = self.registry.overlays.get(service).and_then(|overlays| overlays.get(id));
         let results = stored.into_iter().flat_map(|overlay| overlay.metadata.iter()).filter(is_check_result);
@@ -84,9 +85,9 @@ impl Naming {
         published.chain(self.registry.last_known.instances(service)).filter_map(with_overrides).collect()
     }
 
-    /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do not apply to
-    /// the next process at that address. Those of an instance that is still published stay. If the proposal fails, they
-    /// expire like those of a lost instance.
+    /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do
+    /// not apply to the next process at that address. Those of an instance that is still published stay. If
+    /// the proposal fails, they expire like those of a lost instance.
     pub(super) fn end_overrides(&mut self, service: &ServiceKey, instances: &[Arc<Instance>]) {
         if !self.registry.overlays.contains_key(service) {
             return;

@@ -94,7 +94,8 @@ impl PushScheduler {
         self.by_time.keys().next().copied()
     }
 
-    /// Removes the pushes that are due, as many as one step handles, and throttles their services for `delay`.
+    /// Removes the pushes that are due, as many as one step handles, and throttles their
+    /// services for `delay`.
     pub(super) fn take_due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, PendingPush)> {
         let mut due = Vec::new();
         while due.len() < MAX_STEP_ITEMS

@@ -32,7 +32,8 @@ pub struct Quotas {
     pub batch_instances: usize,
     /// Length of a selector's JSON, in bytes.
     pub selector_length: usize,
-    /// Fuzzy watch patterns of one user in one namespace. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.count`.
+    /// Fuzzy watch patterns of one user in one namespace.
+    /// Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.count`.
     pub fuzzy_patterns: usize,
     /// Fuzzy watch patterns on this node.
     pub fuzzy_patterns_per_node: usize,
@@ -109,7 +110,8 @@ pub(super) enum QuotaResource {
     Subscriptions,
 }
 
-/// The usage of one address or connection. Every publication and subscription points to the one it is charged to.
+/// The usage of one address or connection.
+/// Every publication and subscription points to the one it is charged to.
 ///
 /// The fields are atomic only so that they can be shared: the naming state has one writer at a time.
 #[derive(Debug, Default)]

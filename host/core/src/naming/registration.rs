@@ -127,8 +127,8 @@ impl Naming {
         self.deregister_at(now, client, service, port.map(|port| (ip, port)));
     }
 
-    /// Deregisters like [`Naming::deregister`], and removes what is left at `address` from before a restart or a failover: the
-    /// client may have registered it over a connection that no longer exists.
+    /// Deregisters like [`Naming::deregister`], and removes what is left at `address` from before a restart
+    /// or a failover: the client may have registered it over a connection that no longer exists.
     pub fn deregister_at(
         &mut self,
         now: Millis,

@@ -1,5 +1,5 @@
-//! The instances that are registered here, as another registry should list them. Seeds and last-known instances are
-//! not among them.
+//! The instances that are registered here, as another registry should list them.
+//! Seeds and last-known instances are not among them.
 
 use super::Naming;
 use super::registry::ServiceEntry;
@@ -36,8 +36,8 @@ pub struct Registrations {
 }
 
 impl Naming {
-    /// Returns the registrations of the services that have changed since `after`, a run and a revision, or else of all.
-    /// Returns `None` while this member is loading or cut off from the others.
+    /// Returns the registrations of the services that have changed since `after`, a run and a revision, or
+    /// else of all. Returns `None` while this member is loading or cut off from the others.
     pub fn registrations(&self, now: Millis, after: Option<(u64, u64)>) -> Option<Registrations> {
         if !self.is_loaded() || !self.fitness.is_fresh() {
             return None;

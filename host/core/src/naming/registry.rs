@@ -32,12 +32,12 @@ pub(super) enum ContactSource {
     Returned = 3,
 }
 
-/// Number of consecutive heartbeats after which a client is taken to use no other member. SDKs and load balancers
-/// may choose a member for each.
+/// Number of consecutive heartbeats after which a client is taken to use no other member.
+/// SDKs and load balancers may choose a member for each.
 const EXCLUSIVE_HEARTBEATS: u64 = 12;
 
-/// Time and source of a client's last activity, and how many of [`EXCLUSIVE_HEARTBEATS`] are missing. They are
-/// packed into one word to save 8 bytes per instance.
+/// Time and source of a client's last activity, and how many of [`EXCLUSIVE_HEARTBEATS`] are missing.
+/// They are packed into one word to save 8 bytes per instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastContact(u64);
 
@@ -64,7 +64,8 @@ impl LastContact {
         (self.0 >> Self::SOURCE_BITS) % (1 << Self::COUNT_BITS)
     }
 
-    /// Returns whether the client sends all its heartbeats to this node, so that their absence here is conclusive.
+    /// Returns whether the client sends all its heartbeats to this node, so that their absence
+    /// here is conclusive.
     pub(super) fn is_exclusive(self) -> bool {
         self.missing() == 0
     }
@@ -197,7 +198,8 @@ impl ServiceEntry {
         all.into_iter()
     }
 
-    /// Returns the publications that share an instance with another one; none while the list is being rebuilt.
+    /// Returns the publications that share an instance with another one; none while the list
+    /// is being rebuilt.
     pub(super) fn contested_publications(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
         let draft = self.draft.iter().filter(|draft| draft.contested.is_some());
         draft.flat_map(|draft| {
@@ -218,7 +220,8 @@ impl ServiceEntry {
 
 #[derive(Debug)]
 pub(super) struct ClientEntry {
-    /// The source is [`ContactSource::Direct`] once the client has contacted this node, unless it is retained.
+    /// The source is [`ContactSource::Direct`] once the client has contacted this node, unless
+    /// it is retained.
     pub last_contact: LastContact,
     /// Deadline of the current idle timer; other timers of this client are stale.
     pub idle_due: OptionalDeadline,
@@ -316,7 +319,8 @@ pub(super) struct Registry {
     /// The usage that counts against the quotas.
     pub usage: UsageTable,
     pub totals: Totals,
-    /// The first instance of the service that was last empty. Frameworks give all their services the same metadata.
+    /// The first instance of the service that was last empty.
+    /// Frameworks give all their services the same metadata.
     latest_first: Option<Arc<Instance>>,
 }
 

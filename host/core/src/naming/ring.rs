@@ -23,8 +23,9 @@ impl Ring {
         self.owner(client) == self.this
     }
 
-    /// Returns the members that probe. A `suspected` member is left out long before it is DOWN, since it may have failed
-    /// together with many instances. A member that suspects most others is probably the one that is cut off.
+    /// Returns the members that probe. A `suspected` member is left out long before it is DOWN, since it may
+    /// have failed together with many instances. A member that suspects most others is probably the one that
+    /// is cut off.
     pub(super) fn for_checks(&self, suspected: &BTreeSet<NodeId>) -> Self {
         let members = &self.members - suspected;
         if 2 * members.len() > self.members.len() { Self { this: self.this, members } } else { self.clone() }

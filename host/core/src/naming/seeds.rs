@@ -1,11 +1,12 @@
-//! Seeds store the instances that are [copied](super::retention) from another registry, until their providers move over.
+//! Seeds store the instances that are [copied](super::retention) from another registry, until their
+//! providers move over.
 //!
 //! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
 //! extends. A seed whose provider has registered here is kept but hidden, so that it does not come back when
 //! the provider deregisters while the source still lists it.
 //!
-//! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a leftover,
-//! and a provider whose connection ends becomes a seed until the source has had time to list it.
+//! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a
+//! leftover, and a provider whose connection ends becomes a seed until the source has had time to list it.
 
 use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
 use crate::ids::ServiceKey;
@@ -23,14 +24,14 @@ const MAX_BYTES: usize = 256 << 20;
 const ENTRY_BYTES: usize = 256;
 /// If the source still lists a provider this long after it was last registered here, it has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
-/// The time for which a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of 15 s, the check
-/// interval of 5 s, and a margin.
+/// The time for which a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of
+/// 15 s, the check interval of 5 s, and a margin.
 const LEFTOVER_FOR: Millis = Millis::from_secs(25);
 /// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.
 /// Source: the default grace period of a Kubernetes pod.
 const SHUTDOWN_WINDOW: Millis = Millis::from_secs(30);
-/// The same for a provider that stayed away until its seed expired. That one has surely restarted, perhaps after
-/// draining itself for long.
+/// The same for a provider that stayed away until its seed expired.
+/// That one has surely restarted, perhaps after draining itself for long.
 const RESTART_WINDOW: Millis = Millis::from_secs(300);
 
 /// Expiry times of seeds.
@@ -87,11 +88,13 @@ pub(super) struct Seed {
     pub listed_at: Millis,
     pub expires: Millis,
     pub standing: SeedStanding,
-    /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to be registered here.
+    /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to
+    /// be registered here.
     moved: Millis,
     /// Since when the source no longer lists it.
     pub omitted: Option<Millis>,
-    /// [`RESTART_WINDOW`] after the source last changed its weight or flag. The change itself may precede this node's clock.
+    /// [`RESTART_WINDOW`] after the source last changed its weight or flag.
+    /// The change itself may precede this node's clock.
     recent_until: Option<Millis>,
 }
 
@@ -109,7 +112,8 @@ impl Seed {
         }
     }
 
-    /// Returns whether its provider was registered with the source, and only there, when that was last listed.
+    /// Returns whether its provider was registered with the source, and only there, when that
+    /// was last listed.
     pub(super) fn is_at_source(&self) -> bool {
         self.standing == SeedStanding::Remote && self.omitted.is_none()
     }
@@ -124,7 +128,8 @@ impl Seed {
         if is_same { self.recent_until } else { Some(now + RESTART_WINDOW) }
     }
 
-    /// Returns the seed for another member's record. One that a refresh has already brought only gains the last change.
+    /// Returns the seed for another member's record.
+    /// One that a refresh has already brought only gains the last change.
     fn restored(known: Option<Self>, record: SeedRecord, now: Millis) -> Self {
         let SeedRecord { instance, remaining, standing, is_omitted, recent_for, source, age } = record;
         let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
@@ -248,7 +253,8 @@ impl Seeds {
         self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
     }
 
-    /// Returns what the source has for `registered`, if its provider comes from there and did not drain itself.
+    /// Returns what the source has for `registered`, if its provider comes from there and did
+    /// not drain itself.
     pub(super) fn predecessor(&self, service: &ServiceKey, registered: &Instance) -> Option<&Instance> {
         let seed = self.services.get(service)?.seeds.get(&instance_key(registered))?;
         let window = match seed.standing {
@@ -410,9 +416,9 @@ impl Seeds {
         }
     }
 
-    /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's providers are
-    /// kept hidden for `retention`, as operators' values outlast a restart in either registry. What a two-way link
-    /// has not omitted lasts at least until `renewed_until`.
+    /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's
+    /// providers are kept hidden for `retention`, as operators' values outlast a restart in either registry.
+    /// What a two-way link has not omitted lasts at least until `renewed_until`.
     pub(super) fn expire(
         &mut self,
         now: Millis,

@@ -39,7 +39,8 @@ pub(super) struct BoundFailures {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckNotes {
     pub(super) failures: Option<Box<BoundFailures>>,
-    /// Whether a check leaves out instances because they are registered in a batch, without having been told to.
+    /// Whether a check leaves out instances because they are registered in a batch, without having
+    /// been told to.
     pub(super) skips_batches: bool,
 }
 
@@ -125,7 +126,8 @@ impl InstanceQuery<'_> {
 }
 
 impl ServiceSnapshot {
-    /// Returns whether it lists ephemeral instances. Any other list, also an empty one, depends on durable data.
+    /// Returns whether it lists ephemeral instances.
+    /// Any other list, also an empty one, depends on durable data.
     pub fn has_ephemeral_instances(&self) -> bool {
         self.ephemeral && !self.instances.is_empty()
     }
@@ -146,7 +148,8 @@ impl ServiceSnapshot {
         self.checks.failures.as_ref()?.spared.get(instance.sort_key())
     }
 
-    /// Returns whether clients get an unhealthy instance as healthy, because its binding must not empty the service.
+    /// Returns whether clients get an unhealthy instance as healthy, because its binding must not
+    /// empty the service.
     pub fn is_spared(&self, instance: &Instance) -> bool {
         self.spared(instance).is_some()
     }
@@ -156,7 +159,8 @@ impl ServiceSnapshot {
         self.instances.iter().map(|instance| self.spared(instance).unwrap_or(instance))
     }
 
-    /// Returns the checks of the instances in `cluster`, in order of precedence; without instances, that of a new one.
+    /// Returns the checks of the instances in `cluster`, in order of precedence; without instances, that of
+    /// a new one.
     pub fn checks_of(&self, rules: &CheckRules, cluster: &str) -> Vec<SelectedCheck> {
         let checks: Vec<_> = rules.candidates(&self.key, cluster, self.metadata.as_deref()).collect();
         if checks.len() == 1 {
@@ -176,8 +180,8 @@ impl ServiceSnapshot {
         self.checks_of(rules, cluster).into_iter().next().unwrap_or_default()
     }
 
-    /// Returns whether a query omits an instance that it would show as unhealthy. A binding's failures are omitted like
-    /// disabled instances, because Dubbo calls whatever is listed, healthy or not.
+    /// Returns whether a query omits an instance that it would show as unhealthy. A binding's failures are
+    /// omitted like disabled instances, because Dubbo calls whatever is listed, healthy or not.
     fn omits(&self, query: &InstanceQuery<'_>, is_protected: bool, served: &Instance) -> bool {
         let Some(failures) = self.checks.failures.as_ref().filter(|_| query.enabled_only) else {
             return false;

@@ -87,8 +87,8 @@ impl Naming {
         (clients, owned.map(|(_, publication)| publication.instances.len()).sum())
     }
 
-    /// Returns whether this node is responsible for a client. An HTTP client with instances belongs to its owner;
-    /// a connection or a subscriber to the member that it contacts.
+    /// Returns whether this node is responsible for a client. An HTTP client with instances belongs to its
+    /// owner; a connection or a subscriber to the member that it contacts.
     pub fn is_responsible_for(&self, id: &ClientId) -> bool {
         let Some(client) = self.registry.clients.get(id) else { return false };
         match id {
@@ -102,8 +102,8 @@ impl Naming {
         self.registry.clients.keys().cloned().collect()
     }
 
-    /// Returns the clients that publish in, or subscribe to, a service for which `is_visible` holds. A client is repeated for
-    /// each such service.
+    /// Returns the clients that publish in, or subscribe to, a service for which `is_visible` holds.
+    /// A client is repeated for each such service.
     pub fn clients_of(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientId> {
         let services = self.registry.services.iter().filter(|(key, _)| is_visible(key));
         let subscribed = self.registry.subscribers.iter().filter(|(key, _)| is_visible(key));

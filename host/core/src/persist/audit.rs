@@ -195,7 +195,12 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             let ProposedChange { id, author, comment, decision, .. } = &**proposal;
             let withdrawn = proposal.is_withdrawn().then_some(true);
             let shown = json!({
-                "id": id, "author": author, "comment": comment, "edits": edits, "decision": decision, "withdrawn": withdrawn,
+                "id": id,
+                "author": author,
+                "comment": comment,
+                "edits": edits,
+                "decision": decision,
+                "withdrawn": withdrawn,
             });
             serde_json::to_string(&json!({ "ProposedChange": shown }))
         }

@@ -1,7 +1,8 @@
 //! Keeps an audit log within its budget by removing the oldest entries of its heaviest users.
 //!
-//! Appending an entry evicts the oldest one beyond 50,000. That rule cannot change, because members of all releases must apply it
-//! alike. So the leader trims the log before it gets that long. It selects the entries and names them in the command.
+//! Appending an entry evicts the oldest one beyond 50,000. That rule cannot change, because members of all
+//! releases must apply it alike. So the leader trims the log before it gets that long. It selects the entries
+//! and names them in the command.
 
 use super::audit::{entry_key, range_key};
 use super::{Row, RowChange, Rows, put, remove};
@@ -70,7 +71,8 @@ impl AuditUsage {
     }
 }
 
-/// A change counts against its user, or its address if it is anonymous. A health transition counts against its service.
+/// A change counts against its user, or its address if it is anonymous.
+/// A health transition counts against its service.
 fn owner(log: AuditLogKind, entry: &AuditEntry) -> &str {
     let service = || Some(entry.changes.first()?.resource.split_once(" of ")?.1);
     match log {

@@ -163,7 +163,8 @@ fn publish<R: Rows>(
     if before.is_some_and(|before| !origin.may_replace(before)) {
         return Ok((Reply::Conflict, Vec::new()));
     }
-    // The proposing member may not have known yet that this is a secret. The content of a slot is stored already.
+    // The proposing member may not have known yet that this is a secret.
+    // The content of a slot is stored already.
     if metadata.seal.is_none()
         && !(matches!(edit.op, ConfigOp::Approve { .. }) && edit.terms.approver.is_some())
         && config.as_ref().is_some_and(|config| config.is_secret())
@@ -203,7 +204,8 @@ fn publish<R: Rows>(
         None => Some((HistoryOp::Insert, new, shared(&content))),
         Some(before) => Some((HistoryOp::Update, before, read_content(rows, &edit.key, &name)?)),
     };
-    // A record would be one more copy in plain text or under the old key. But older records may share its chunks.
+    // A record would be one more copy in plain text or under the old key.
+    // But older records may share its chunks.
     let is_kept = |content: &Row| !edit.terms.is_reencryption || matches!(content, Row::Chunked(_));
     if let Some((operation, retained, history_content)) = recorded.filter(|(.., content)| is_kept(content)) {
         history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
@@ -326,7 +328,8 @@ fn delete<R: Rows>(rows: &R, edit: &ConfigEdit, gray: &str, origin: Origin) -> R
 
 fn purge<R: Rows>(rows: &R, key: &ConfigKey, gray: &str) -> Result<ApplyOutput, R::Error> {
     let config = read_config(rows, key)?;
-    // A configuration that was deleted earlier may still have a history. One that exists keeps it unless it loses a version.
+    // A configuration that was deleted earlier may still have a history.
+    // One that exists keeps it unless it loses a version.
     let should_purge = match &config {
         Some(config) => version(config, gray).is_some(),
         None => gray.is_empty() && !rows.history_of(key, 1)?.is_empty(),

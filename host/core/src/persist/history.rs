@@ -165,8 +165,8 @@ impl HistoryWriter {
         Ok(is_complete)
     }
 
-    /// Removes the records of `config` up to the number `through`, also from the row that lists them: readers expect every
-    /// listed record to exist unless it is older than the whole history.
+    /// Removes the records of `config` up to the number `through`, also from the row that lists them: readers
+    /// expect every listed record to exist unless it is older than the whole history.
     fn trim<R: Rows>(&mut self, rows: &R, config: &ConfigKey, through: u64) -> Result<(), R::Error> {
         let keyed = rows.history_of(config, HistoryTrim::MAX_RECORDS + 1)?;
         let config_row = (keyed.len() <= HistoryTrim::MAX_RECORDS).then(|| RowKey::Config(config.clone()));

@@ -292,7 +292,8 @@ pub enum Command {
         /// Its metadata.
         metadata: ServiceMetadata,
     },
-    /// Replaces threshold, metadata and selector, keeps cluster settings (N133); creates the row when missing.
+    /// Replaces threshold, metadata and selector, keeps cluster settings (N133); creates the
+    /// row when missing.
     UpdateService {
         /// The service.
         service: ServiceKey,
@@ -387,7 +388,8 @@ pub enum Command {
     /// Changes a configuration.
     #[serde(rename = "ReviewedConfig", alias = "Config", alias = "LaterConfig", alias = "ChunkedConfig")]
     Config(Box<ConfigEdit>),
-    /// Stages a piece of large content, overwriting the previous one. Only the logs of earlier releases have it.
+    /// Stages a piece of large content, overwriting the previous one.
+    /// Only the logs of earlier releases have it.
     Piece {
         /// Staging slot.
         #[serde(rename = "place")]
@@ -487,7 +489,8 @@ pub enum Command {
     },
 }
 
-/// The command level of this release. A command that the previous release cannot apply waits until every voter has it.
+/// The command level of this release.
+/// A command that the previous release cannot apply waits until every voter has it.
 pub const MAX_COMMAND_LEVEL: u32 = 11;
 /// The command level of the previous release. Members with a lower one are refused.
 pub const MIN_COMMAND_LEVEL: u32 = 10;
@@ -522,7 +525,8 @@ pub enum Reply {
     Done,
     /// The resource already exists.
     Exists,
-    /// The service still has persistent instances, or the configuration that is being purged still has a history.
+    /// The service still has persistent instances, or the configuration that is being purged still
+    /// has a history.
     NotEmpty,
     /// The current version does not have the expected MD5.
     Conflict,

@@ -1,7 +1,8 @@
 //! Typed results of commands.
 //!
-//! [`Reply`] is the one type that members send each other, so it has the variants of all commands. A caller converts it to
-//! the result type of its command and matches on that. A reply that the command cannot have is an error, never a success.
+//! [`Reply`] is the one type that members send each other, so it has the variants of all commands. A caller
+//! converts it to the result type of its command and matches on that. A reply that the command cannot have is
+//! an error, never a success.
 
 use super::Reply;
 

@@ -1,5 +1,5 @@
-//! Large content in the logs of earlier releases; `upload` has replaced it. Each piece is a separate write, and the
-//! publishing command joins them into one row.
+//! Large content in the logs of earlier releases; `upload` has replaced it.
+//! Each piece is a separate write, and the publishing command joins them into one row.
 
 use super::{Row, RowKey, Rows};
 use crate::config::{ConfigKey, StagedPieces};

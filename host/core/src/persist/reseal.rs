@@ -1,4 +1,5 @@
-//! Replaces what older rows reveal of a secret: texts that are plain or under another key, and the MD5s of plain texts.
+//! Replaces what older rows reveal of a secret: texts that are plain or under another key, and the MD5s
+//! of plain texts.
 
 use super::{Row, RowChange, RowKey, Rows, put, upload};
 use crate::audit::{AuditEntry, ResourceChange};
@@ -21,8 +22,8 @@ pub struct SealedText {
 /// New forms of stored rows. Those that no longer exist are skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reseal {
-    /// The contents of history records, by distinct numbers. A record's chunks are removed, so the older records that
-    /// share them must be replaced first, or by the same command.
+    /// The contents of history records, by distinct numbers. A record's chunks are removed, so the older
+    /// records that share them must be replaced first, or by the same command.
     History(Vec<(u64, SealedText)>),
     /// A text of a waiting or ended proposal.
     Proposal {
@@ -158,7 +159,8 @@ fn replace_text<R: Rows>(
 }
 
 impl AuditEntry {
-    /// Hides the MD5s of the plain texts of configurations that are secrets now. Returns whether there were any.
+    /// Hides the MD5s of the plain texts of configurations that are secrets now.
+    /// Returns whether there were any.
     pub fn hide_plain_digests(&mut self, is_secret: impl Fn(&ConfigKey) -> bool) -> bool {
         let secrets =
             self.changes.iter_mut().filter(|change| config_of(change).is_some_and(|key| is_secret(&key)));

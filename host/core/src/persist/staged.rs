@@ -5,8 +5,8 @@ use crate::config::ConfigKey;
 use crate::ids::ServiceKey;
 use std::collections::BTreeMap;
 
-/// Lets each step of a command read what the earlier ones wrote. Lists of keys ignore the changes, which is enough
-/// for edits of configurations: pruning skips the history records that are gone.
+/// Lets each step of a command read what the earlier ones wrote. Lists of keys ignore the changes, which is
+/// enough for edits of configurations: pruning skips the history records that are gone.
 pub(super) struct StagedRows<'r, R> {
     base: &'r R,
     changes: BTreeMap<RowKey, Option<Row>>,
@@ -21,7 +21,8 @@ impl<'r, R> StagedRows<'r, R> {
         self.changes.extend(changes.into_iter().map(|change| (change.key, change.row)));
     }
 
-    /// Returns the last change of each row. Proposals come first, because an audit entry lists only the first rows.
+    /// Returns the last change of each row.
+    /// Proposals come first, because an audit entry lists only the first rows.
     pub(super) fn into_changes(self) -> Vec<RowChange> {
         let mut changes: Vec<_> = self.changes.into_iter().map(|(key, row)| RowChange { key, row }).collect();
         changes.sort_by_key(|change| !matches!(change.key, RowKey::ProposedChange(_)));

@@ -64,7 +64,8 @@ pub struct DesiredPlugin {
 pub struct FilterBinding {
     /// Services to filter.
     pub scope: BoundNames,
-    /// Whether `*` in its names is a wildcard, which requires command level 10. Earlier releases stored it as a literal.
+    /// Whether `*` in its names is a wildcard, which requires command level 10. Earlier releases stored it
+    /// as a literal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_patterns: bool,
     /// Settings passed to the plugin.

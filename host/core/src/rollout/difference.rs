@@ -39,10 +39,11 @@ pub enum Difference {
     },
     /// The versions respond differently to a test case.
     Simulated {
-        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise`, `ipv6`, `host-name`,
-        /// `splits` or `changes`. For any other case: `KIND:NAME`.
+        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise`, `ipv6`,
+        /// `host-name`, `splits` or `changes`. For any other case: `KIND:NAME`.
         fault: String,
-        /// For a simulated target, a phrase that completes "a target that". For any other case, the whole headline.
+        /// For a simulated target, a phrase that completes "a target that". For any other case,
+        /// the whole headline.
         description: String,
         /// The active version's verdict.
         active: VerdictSummary,

@@ -1,8 +1,9 @@
-//! Judges a candidate by pairs of calls: one of the candidate and one of the *baseline*, the version that it replaces.
+//! Judges a candidate by pairs of calls: one of the candidate and one of the *baseline*, the version
+//! that it replaces.
 //!
-//! A target can change between the two calls, and a busy node can delay either. So an anomaly is proven only if it
-//! repeats on one target while the baseline is steady there, if it is a result that the baseline never gives there, or
-//! if it is much more frequent than the baseline's own changes, which measure that noise.
+//! A target can change between the two calls, and a busy node can delay either. So an anomaly is proven only
+//! if it repeats on one target while the baseline is steady there, if it is a result that the baseline never
+//! gives there, or if it is much more frequent than the baseline's own changes, which measure that noise.
 
 use super::call::{CallEffect, CallFailure, ObservedCall};
 use super::difference::{Difference, merge_differences};
@@ -12,14 +13,15 @@ use super::stats::{Certainty, RolloutStats};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Consecutive anomalies that confirm each other. Twice as many are needed once the baseline has changed on the target.
+/// Consecutive anomalies that confirm each other.
+/// Twice as many are needed once the baseline has changed on the target.
 const CONFIRMATIONS: u32 = 5;
 /// Maximum number of repetitions that [`Finding::Unconfirmed`] asks for in a row.
 pub const MAX_REPETITIONS: u32 = 2 * CONFIRMATIONS;
 /// Number of unconfirmed anomalies that one change of the baseline explains.
 const NOISE_WEIGHT: u64 = 4;
-/// Numbers of unexplained anomalies that raise a suspicion, and that prove it. Noise alone reaches the latter in
-/// about one rollout in a thousand.
+/// Numbers of unexplained anomalies that raise a suspicion, and that prove it.
+/// Noise alone reaches the latter in about one rollout in a thousand.
 const SUSPICIOUS_EXCESS: u64 = 2;
 const PROVEN_EXCESS: u64 = 10;
 /// Maximum number of targets that are remembered. When it is reached, all are forgotten.
@@ -142,8 +144,8 @@ impl Evidence {
         self.targets.get(&target).is_none_or(|record| record.pending().is_some())
     }
 
-    /// Records the calls on `target`. `baseline` is `None` if that version was not called. `describe` is called if
-    /// their results differ.
+    /// Records the calls on `target`. `baseline` is `None` if that version was not called.
+    /// `describe` is called if their results differ.
     pub fn record(
         &mut self,
         target: u64,

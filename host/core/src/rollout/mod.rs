@@ -1,9 +1,9 @@
 //! State machine for the staged rollout of a plugin version.
 //!
-//! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls and
-//! counts. A candidate goes through verified → compiled → validated → shadow → ready → probation →
-//! active. One that malfunctions is rolled back. One that merely differs from the active version may be a fix,
-//! so it is paused until an operator decides.
+//! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls
+//! and counts. A candidate goes through verified → compiled → validated → shadow → ready → probation →
+//! active. One that malfunctions is rolled back. One that merely differs from the active version may be a
+//! fix, so it is paused until an operator decides.
 
 mod call;
 mod desired;
@@ -92,7 +92,8 @@ pub struct RolloutDecisions {
     pub accepted: bool,
     /// It is to become the active version.
     pub activated: bool,
-    /// Another member has exercised it, and has completed the stage: the trial before activation, probation after.
+    /// Another member has exercised it, and has completed the stage: the trial before
+    /// activation, probation after.
     pub passed_elsewhere: bool,
 }
 
@@ -241,8 +242,8 @@ impl Rollout {
         if is_waived { Millis(0) } else { self.limits.requirements(self.stage).1 }
     }
 
-    /// Returns whether shadow waits for the first comparison on some targets. It gives up when none has come for
-    /// too long, because they may have left.
+    /// Returns whether shadow waits for the first comparison on some targets.
+    /// It gives up when none has come for too long, because they may have left.
     pub fn awaits_targets(&self, now: Millis, stats: &RolloutStats) -> bool {
         let cycle = stats.probe_cycle.unwrap_or_default();
         let patience = (cycle + cycle).min(MAX_PROBE_CYCLE).max(self.limits.stall_timeout);

@@ -1,7 +1,7 @@
 //! Finds results that only the candidate gives on a target.
 //!
-//! A flapping target explains why two calls differ, but it shows each of its states to both versions. So a result that
-//! the candidate keeps giving, and the baseline never gives, is the candidate's own.
+//! A flapping target explains why two calls differ, but it shows each of its states to both versions.
+//! So a result that the candidate keeps giving, and the baseline never gives, is the candidate's own.
 
 use super::call::{CallEffect, fingerprint};
 use super::stats::Certainty;

@@ -34,7 +34,11 @@ pub enum RollbackReason {
     #[error("its results differ from those of the previous version")]
     Mismatch,
     /// It is slow.
-    #[error("p99 latency was {} ms, against {} ms for the active version", p99_us.div_ceil(1000), active_p99_us.div_ceil(1000))]
+    #[error(
+        "p99 latency was {} ms, against {} ms for the active version",
+        p99_us.div_ceil(1000),
+        active_p99_us.div_ceil(1000)
+    )]
     Latency {
         /// The candidate's p99 latency in microseconds.
         p99_us: u64,

@@ -15,8 +15,8 @@ pub enum Certainty {
     Proven,
 }
 
-/// Statistics of a candidate. Results are counted anew in probation, failures throughout. Calls that failed in both
-/// versions are excluded.
+/// Statistics of a candidate. Results are counted anew in probation, failures throughout.
+/// Calls that failed in both versions are excluded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutStats {
     /// Calls that returned a result.
@@ -47,7 +47,8 @@ pub struct RolloutStats {
     pub test_differences: u64,
     /// Targets that this node probes, but on which the versions have not been compared.
     pub awaited_targets: u64,
-    /// Whether a validator in probation is yet to meet a content with errors. One that checks nothing agrees on all others.
+    /// Whether a validator in probation is yet to meet a content with errors.
+    /// One that checks nothing agrees on all others.
     pub awaits_refusal: bool,
     /// For a health check: the longest interval of this node's targets, or zero if it has none.
     pub probe_cycle: Option<Millis>,

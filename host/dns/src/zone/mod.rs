@@ -18,7 +18,8 @@ const MIN_UDP_SIZE: u16 = 512;
 /// Size of a UDP query that the node offers to receive: the largest that avoids fragmentation.
 const OFFERED_UDP_SIZE: u16 = 1_232;
 /// The EDNS sizes of stub resolvers, which repeat a truncated query over TCP. HAProxy does not, and discards
-/// truncated addresses. It uses no EDNS extension, and offers 512 bytes or, as its manual recommends, 4,096 and more.
+/// truncated addresses.
+/// It uses no EDNS extension, and offers 512 bytes or, as its manual recommends, 4,096 and more.
 const RESOLVER_UDP_SIZES: RangeInclusive<u16> = 513..=4_095;
 /// Sizes of the header, and of a question without its name.
 const HEADER_SIZE: usize = 12;

@@ -33,8 +33,8 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// Brings the other members' copies up to date. One that fails catches up at a later call. Returns the number
-    /// below which the events were announced.
+    /// Brings the other members' copies up to date. One that fails catches up at a later call.
+    /// Returns the number below which the events were announced.
     pub(super) async fn update_all(&self) -> u64 {
         let (members, end) = {
             let state = self.queue.lock();
@@ -81,7 +81,8 @@ impl Peers {
         let _ = timeout(UPDATE_TIMEOUT, updates).await;
     }
 
-    /// Sends one update. Returns whether the member has taken over the events, or `None` if it did not respond.
+    /// Sends one update.
+    /// Returns whether the member has taken over the events, or `None` if it did not respond.
     async fn send(&self, member: NodeId, end: u64, is_hand_over: bool) -> Option<bool> {
         let links = self.links.as_ref()?;
         let update = self.queue.lock().update_for(member, end, is_hand_over)?;

@@ -1,7 +1,8 @@
 //! Keeps undelivered events in the data directory while the node is stopped.
 //!
-//! The file has one JSON line per event. It is written at a stop, and removed once its events have left the queues,
-//! so a crash in between repeats them and loses none. I/O errors are logged, and never keep the node from starting.
+//! The file has one JSON line per event. It is written at a stop, and removed once its events have left the
+//! queues, so a crash in between repeats them and loses none. I/O errors are logged, and never keep the node
+//! from starting.
 
 use crate::bus::Events;
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
@@ -24,7 +25,8 @@ struct Line {
     event: Arc<HookEvent>,
 }
 
-/// Queues the events in the file at `path`, and starts the task that removes it. `tasks` must end before [`save`].
+/// Queues the events in the file at `path`, and starts the task that removes it.
+/// `tasks` must end before [`save`].
 pub async fn restore(tasks: &Tasks, events: &Events, path: PathBuf) {
     let mut saved = match blocking(path.clone(), read).await {
         Ok(saved) => saved,

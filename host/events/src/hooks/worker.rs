@@ -58,7 +58,8 @@ impl Worker {
         }
     }
 
-    /// At a stop, the current attempt gets half of the time. The rest is for handing over, or else for delivering.
+    /// At a stop, the current attempt gets half of the time.
+    /// The rest is for handing over, or else for delivering.
     async fn deliver_until_stopped(&self, stop: &CancellationToken) {
         let overdue = async {
             stop.cancelled().await;

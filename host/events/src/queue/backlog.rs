@@ -1,8 +1,9 @@
 //! The events that this node has to deliver, and the schedule of its attempts.
 //!
-//! Events go in order, and a failed batch is retried. A hook cannot say whether the receiver is down or refuses this
-//! batch only, so repeated failures are followed by a *probe* with one other event. If that is delivered, the batch is
-//! *set aside*: later events pass it, and it is retried in halves until the refused events are isolated.
+//! Events go in order, and a failed batch is retried. A hook cannot say whether the receiver is down or
+//! refuses this batch only, so repeated failures are followed by a *probe* with one other event. If that is
+//! delivered, the batch is *set aside*: later events pass it, and it is retried in halves until the refused
+//! events are isolated.
 
 use muster_core::Millis;
 use muster_settings::{HookSettings, MAX_HOOK_RETRY_DELAY, millis};
@@ -193,7 +194,8 @@ impl Backlog {
         self.collected_at = None;
     }
 
-    /// Returns the next attempt if one is due, and otherwise when it is. It has only events with numbers below `end`.
+    /// Returns the next attempt if one is due, and otherwise when it is.
+    /// It has only events with numbers below `end`.
     pub(super) fn take(
         &mut self,
         now: Millis,
@@ -236,7 +238,8 @@ impl Backlog {
     ) -> u64 {
         let count = attempt.entries.len() as u64;
         let rejected = self.stats.rejected;
-        // A probe does not wait, so that the receiver has no time to recover in between. The pause follows it.
+        // A probe does not wait, so that the receiver has no time to recover in between.
+        // The pause follows it.
         let pause = settings.min_interval * if attempt.lane == Lane::Probe { 2 } else { 1 };
         let requested = if let Outcome::Unavailable(delay) = outcome { delay } else { Duration::ZERO };
         self.not_before = now + millis(pause.max(requested.min(MAX_REQUESTED_DELAY)));

@@ -1,7 +1,8 @@
 //! The pairing of an event with another member's copy of it.
 //!
-//! Every member derives the events itself, with its own time and, except for [`shared_id`], its own id. Two copies are taken for the same event if
-//! they have the same fingerprint and appear within seconds of each other.
+//! Every member derives the events itself, with its own time and, except for [`shared_id`], its own id. Two
+//! copies are taken for the same event if they have the same fingerprint and appear within seconds of each
+//! other.
 
 use muster_core::Millis;
 use muster_core::events::{Event, EventKind, Subject};

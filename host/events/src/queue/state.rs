@@ -1,11 +1,13 @@
-//! The queue of one hook as this node knows it, and the rules by which members share it. There is no I/O here.
+//! The queue of one hook as this node knows it, and the rules by which members share it.
+//! There is no I/O here.
 //!
-//! One member queues an event, and announces it to the others before it delivers it. They replace their own copy by
-//! the announced one. A member that takes over thus has the events that were not delivered, with their ids, and the
-//! events that it saw and its predecessor did not.
+//! One member queues an event, and announces it to the others before it delivers it. They replace their own
+//! copy by the announced one. A member that takes over thus has the events that were not delivered, with
+//! their ids, and the events that it saw and its predecessor did not.
 //!
-//! Without a confirmed [`Contact`], the queue is *on hold*: it collects events, but delivers and announces none, and
-//! ignores the member list. Afterwards it drops them if another member has carried on, and otherwise delivers them.
+//! Without a confirmed [`Contact`], the queue is *on hold*: it collects events, but delivers and announces
+//! none, and ignores the member list. Afterwards it drops them if another member has carried on, and
+//! otherwise delivers them.
 
 use super::backlog::{Attempt, Backlog, Entry, HookStats, Outcome};
 use super::duty::Deliverers;
@@ -28,10 +30,11 @@ const FAILURE_DETECTION: Millis = Millis::from_secs(10);
 const STALL_DETECTION: Millis = Millis::from_secs(30);
 /// Longest time that a member which begins to deliver waits for the older events of the others.
 const MAX_HAND_OVER_WAIT: Millis = Millis::from_secs(10);
-/// Time by which a member may derive an event later than another. Beyond it, the two copies count as two events.
+/// Time by which a member may derive an event later than another.
+/// Beyond it, the two copies count as two events.
 const MAX_LAG: Millis = Millis::from_secs(3);
-/// Time around a member's start in which it may or may not derive an event that another member derives. The others
-/// queue events for that long after it has begun to deliver.
+/// Time around a member's start in which it may or may not derive an event that another member derives.
+/// The others queue events for that long after it has begun to deliver.
 const JOIN_OVERLAP: Millis = Millis::from_secs(1);
 
 /// The part of this node's backlog that another member has confirmed.
@@ -92,7 +95,8 @@ pub(crate) struct QueueState {
     /// For the address of each member that went down, the members that began to deliver since. They never
     /// saw it fail, so they will not report its return.
     missed_failures: BTreeMap<String, BTreeSet<NodeId>>,
-    /// Events that this node derived and that the given member has not announced. An older release never does.
+    /// Events that this node derived and that the given member has not announced.
+    /// An older release never does.
     standby: Unpaired<(NodeId, Arc<HookEvent>)>,
     /// When events were announced that this node has not derived yet.
     expected: Unpaired<Millis>,
@@ -202,7 +206,8 @@ impl QueueState {
         self.backlog.adopt(events, &self.settings);
     }
 
-    /// Returns the next attempt if one is due, and otherwise when it is. It has only events with numbers below `end`.
+    /// Returns the next attempt if one is due, and otherwise when it is.
+    /// It has only events with numbers below `end`.
     pub(crate) fn take(&mut self, now: Millis, end: u64) -> Result<Attempt, Option<Millis>> {
         let alert = self.alerts.take(now, u64::MAX, &self.settings);
         self.is_alerting = alert.is_ok();
@@ -272,8 +277,8 @@ impl QueueState {
         self.hold.as_ref().is_some_and(|hold| hold.is_lost)
     }
 
-    /// Returns whether another member's copy may replace this node's. Observations that are on hold stay complete:
-    /// if they are delivered late, a failure must still be followed by its recovery.
+    /// Returns whether another member's copy may replace this node's. Observations that are on hold stay
+    /// complete: if they are delivered late, a failure must still be followed by its recovery.
     fn may_pair(&self, event: &HookEvent) -> bool {
         let may_deliver_late =
             self.hold.as_ref().is_some_and(|hold| hold.is_lost || self.deliverers.is_local_first());
@@ -371,7 +376,8 @@ impl QueueState {
 
     // Sending updates.
 
-    /// Returns whether the queue must not reach other members. A member that stops during an election hands it over.
+    /// Returns whether the queue must not reach other members.
+    /// A member that stops during an election hands it over.
     fn is_silent(&self) -> bool {
         self.hold.as_ref().is_some_and(|hold| hold.is_lost || matches!(self.phase, Phase::Live(_)))
     }
@@ -401,7 +407,8 @@ impl QueueState {
         self.deliverers.others().filter(|member| self.deliverers.is_up(*member)).collect()
     }
 
-    /// Returns the next update for `member`, with events below `end`, or `None` if it is not up or must get none.
+    /// Returns the next update for `member`, with events below `end`, or `None` if it is not up or
+    /// must get none.
     pub(crate) fn update_for(&mut self, member: NodeId, end: u64, is_hand_over: bool) -> Option<QueueUpdate> {
         if self.is_silent() {
             return None;
@@ -421,8 +428,8 @@ impl QueueState {
         Some(QueueUpdate { hook, from, run: self.run, serial: self.serial, intent, version, content })
     }
 
-    /// Handles the reply of `member` to `update`; `None` if it has no such hook or is an older release. Returns
-    /// whether it has taken over the events.
+    /// Handles the reply of `member` to `update`; `None` if it has no such hook or is an older release.
+    /// Returns whether it has taken over the events.
     pub(crate) fn confirm(
         &mut self,
         member: NodeId,
@@ -454,7 +461,8 @@ impl QueueState {
         reply.is_adopted
     }
 
-    /// Forgets the transferred events that `member` no longer holds, and the oldest beyond the size of a queue.
+    /// Forgets the transferred events that `member` no longer holds, and the oldest beyond the size
+    /// of a queue.
     fn trim_transferred(&mut self, member: NodeId) {
         if let Some(mirror) = self.mirrors.get(&member).filter(|_| !self.transferred.is_empty()) {
             let held: BTreeSet<_> = mirror.ids().collect();
@@ -508,8 +516,8 @@ impl QueueState {
         reply
     }
 
-    /// Pairs announced events with this node's copies. Returns those that this node delivers instead of the sender:
-    /// while their member lists differ, two members may queue the same event.
+    /// Pairs announced events with this node's copies. Returns those that this node delivers instead of the
+    /// sender: while their member lists differ, two members may queue the same event.
     fn pair(&mut self, date: Millis, from: NodeId, news: &[Entry]) -> Vec<u64> {
         let mut unpaired =
             news.iter().filter(|entry| entry.is_derived && self.may_pair(&entry.event)).collect::<Vec<_>>();
@@ -534,6 +542,9 @@ impl QueueState {
         let mut duplicates = Vec::new();
         let mut withdrawn = BTreeSet::new();
         for theirs in unpaired {
+            let happened_at = Millis(theirs.event.time_ms);
+            let precedes_start =
+                matches!(self.phase, Phase::Live(since) if happened_at + JOIN_OVERLAP < since);
             match own.take(&theirs.event) {
                 // If both were announced, both members keep the one with the higher event id, then member id.
                 Some(ours)
@@ -544,8 +555,7 @@ impl QueueState {
                 }
                 Some(ours) => _ = withdrawn.insert(ours.number),
                 // This node will not derive what happened before its start.
-                None if matches!(self.phase, Phase::Live(since) if Millis(theirs.event.time_ms) + JOIN_OVERLAP < since) =>
-                    {}
+                None if precedes_start => {}
                 None => {
                     self.expected.push(&theirs.event, date, self.settings.max_queued);
                 }

@@ -1,9 +1,9 @@
 //! Tells the values that an operator has set for a copy in Nacos from those that were there before. No I/O.
 //!
-//! Nacos lists a copy with the stored values of its address on top, and does not say when they were set. So a value
-//! is an *edit* if Nacos began to show it although the link did not write it. Any other value that hides a written one
-//! is a leftover, which the link replaces. A drain is the exception, because it must outlast the restart that it is made
-//! for: the link ends one only after a drain has ended on Muster.
+//! Nacos lists a copy with the stored values of its address on top, and does not say when they were set. So a
+//! value is an *edit* if Nacos began to show it although the link did not write it. Any other value that
+//! hides a written one is a leftover, which the link replaces. A drain is the exception, because it must
+//! outlast the restart that it is made for: the link ends one only after a drain has ended on Muster.
 
 use crate::source::Instance;
 

@@ -101,8 +101,8 @@ pub(super) async fn plan(
 ) -> Result<(), Failure> {
     let list = server.call(&ListRegistrations { run: None, revision: None }).await?.data;
     report.notes.push(format!(
-        "ephemeral instances that register with Muster are registered in Nacos too, with the metadata key {KEY_COPY}, \
-         and are removed there when they leave"
+        "ephemeral instances that register with Muster are registered in Nacos too, with the metadata key \
+         {KEY_COPY}, and are removed there when they leave"
     ));
     let services = list.services.into_iter().filter(|service| selection.has_namespace(&service.namespace_id));
     let local: Vec<_> =
@@ -138,7 +138,8 @@ impl Copies {
         Self { owner, services: BTreeMap::new(), unmatched: BTreeMap::new() }
     }
 
-    /// Takes a reading of Muster. An incomplete one removes only what the same run of the member has listed before.
+    /// Takes a reading of Muster.
+    /// An incomplete one removes only what the same run of the member has listed before.
     pub(super) fn take_registrations(&mut self, list: RegistrationList, selection: &Selection, now: Millis) {
         let selected =
             list.services.into_iter().filter(|service| selection.has_namespace(&service.namespace_id));

@@ -2,8 +2,10 @@
 //!
 //! The rules follow from Nacos's behaviour:
 //! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
-//! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that has replaced it.
-//! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark when it returns.
+//! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that
+//!   has replaced it.
+//! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark
+//!   when it returns.
 //! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
 //! - Its lists lag half a second behind; its table of clients does not.
 
@@ -25,9 +27,11 @@ const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
 const HANDOVER_TIME: Millis = Millis::from_secs(20);
 /// A heartbeat that is this late will not come.
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
-/// Time after a write from which other values in a list are surely an operator's, also in a cluster that lags.
+/// Time after a write from which other values in a list are surely an operator's, also in a
+/// cluster that lags.
 const READ_BACK_DELAY: Millis = Millis::from_secs(4);
-/// Time for which the drain of a provider that has left is remembered. Nacos keeps its values for a minute by default.
+/// Time for which the drain of a provider that has left is remembered.
+/// Nacos keeps its values for a minute by default.
 const DRAIN_MEMORY: Millis = Millis::from_secs(600);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
@@ -209,8 +213,8 @@ impl Slot {
         Some(provider)
     }
 
-    /// If Nacos shows other values than were written, returns the copy as written, as listed, and the overrides that
-    /// Nacos should have.
+    /// If Nacos shows other values than were written, returns the copy as written, as listed, and the
+    /// overrides that Nacos should have.
     fn mismatch(&self) -> Option<(&Instance, &Instance, Instance)> {
         let (written, listed) = self.written.as_ref().zip(self.listed.copy.as_ref())?;
         let known = self.known.as_ref()?;
@@ -425,7 +429,8 @@ mod tests {
         Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..copy(true) }))
     }
 
-    /// Lets Nacos list the copy with these values from `start` on, for 10 s. Returns the repair that this causes.
+    /// Lets Nacos list the copy with these values from `start` on, for 10 s.
+    /// Returns the repair that this causes.
     fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Option<Write> {
         let listed = listing(Instance { enabled, weight, ..copy(true) });
         (start..start + 10).find_map(|second| {

@@ -83,8 +83,8 @@ impl Follower<'_> {
         let mut found = Found { left_out, differences: Vec::new() };
         let mut equal = BTreeMap::new();
         for (entry, result) in compared {
-            // On Muster, a role loses its permissions with its last holder. They are copied anew if Nacos assigns it
-            // again, except for those that were revoked on Muster.
+            // On Muster, a role loses its permissions with its last holder.
+            // They are copied anew if Nacos assigns it again, except for those that were revoked on Muster.
             if matches!(&entry.id, EntryId::Permission(role, ..) if loses_last_holder(role))
                 && result.status == ImportStatus::Unchanged
             {
@@ -122,7 +122,8 @@ impl Follower<'_> {
         Ok(found)
     }
 
-    /// Writes `entry` if the `result` of its comparison calls for that. Returns whether both sides are equal then.
+    /// Writes `entry` if the `result` of its comparison calls for that.
+    /// Returns whether both sides are equal then.
     async fn settle_account(
         &self,
         entry: &Entry,

@@ -1,7 +1,7 @@
 //! Copies changed configurations from the source.
 //!
-//! A round lists all configurations, which shows changed contents. Beta releases and metadata take a request or two
-//! per configuration, so only a few are read in each round.
+//! A round lists all configurations, which shows changed contents.
+//! Beta releases and metadata take a request or two per configuration, so only a few are read in each round.
 
 use super::accounts::Accounts;
 use super::two_way::ConfigLink;
@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Number of rounds within which every configuration is read, unless that takes more than [`MAX_ROUTINE_READS`].
+/// Number of rounds within which every configuration is read, unless that takes more than
+/// [`MAX_ROUTINE_READS`].
 const DETAIL_CYCLE: usize = 300;
 /// Maximum number of unchanged configurations per round, and of those with a beta release.
 const MAX_ROUTINE_READS: usize = 8;
@@ -138,7 +139,8 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Reads the formal versions and the beta releases of `keys`. With a `link`, that copies the formal contents.
+    /// Reads the formal versions and the beta releases of `keys`.
+    /// With a `link`, that copies the formal contents.
     async fn read_configs(
         &self,
         lane: &mut ConfigLane,
@@ -257,7 +259,8 @@ impl ConfigLane {
         unlisted.chain(changed.map(|digest| &digest.key)).cloned().collect()
     }
 
-    /// Forgets the versions that this lane no longer copies, and takes over the beta releases of an earlier link.
+    /// Forgets the versions that this lane no longer copies, and takes over the beta releases of
+    /// an earlier link.
     fn adopt(&mut self, link: &ConfigLink<'_>, listing: &Listing) {
         let is_following = link.writable == MigrationSide::Nacos;
         let is_needed = |id: &EntryId| match id {

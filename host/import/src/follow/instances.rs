@@ -13,10 +13,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Pause between two steps. Nacos merges the changes of half a second into one push, so its subscribers do not see a
-/// provider and its copy take turns.
+/// Pause between two steps. Nacos merges the changes of half a second into one push, so its subscribers do
+/// not see a provider and its copy take turns.
 const STEP_PAUSE: Duration = Duration::from_millis(200);
-/// Number of steps after which all services are read from Muster, since a list of changes lacks the deleted ones.
+/// Number of steps after which all services are read from Muster, since a list of changes lacks
+/// the deleted ones.
 const FULL_READ_CYCLE: u64 = 150;
 /// Maximum numbers of addresses per step, which bound the load on Nacos when many providers move at once.
 const MAX_INSPECTIONS: usize = 32;
@@ -67,7 +68,8 @@ impl InstanceLink {
 }
 
 impl Follower<'_> {
-    /// Reports the state of the copies as a part of a round. Until the first success, all must have been tried.
+    /// Reports the state of the copies as a part of a round.
+    /// Until the first success, all must have been tried.
     pub(super) async fn report_copies(&self, link: &InstanceLink, is_first: bool) -> Result<(), Failure> {
         for _ in (0..FIRST_ROUND_STEPS).take_while(|_| is_first && link.is_behind()) {
             sleep(STEP_PAUSE).await;

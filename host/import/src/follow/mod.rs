@@ -1,9 +1,10 @@
 //! `--follow`: copies what changes in the source.
 //!
-//! An item is written only if the source has changed it and Muster has not, and never with the right to overwrite. So a
-//! source that clients have left cannot undo what they do on Muster. With `--two-way`, the [bases](super::bases) of that
-//! comparison outlast the process, and `two_way` decides on configurations. Once Muster is the writable side, a
-//! removal in the source is listed instead of copied, for every kind of item.
+//! An item is written only if the source has changed it and Muster has not, and never with the right to
+//! overwrite. So a source that clients have left cannot undo what they do on Muster. With `--two-way`, the
+//! [bases](super::bases) of that comparison outlast the process, and `two_way` decides on configurations.
+//! Once Muster is the writable side, a removal in the source is listed instead of copied, for every kind of
+//! item.
 
 mod accounts;
 mod configs;
@@ -70,7 +71,8 @@ pub(super) struct Follower<'a> {
     pub guard: &'a LoopGuard,
     pub selection: Selection,
     pub interval: Duration,
-    /// The time that the source gets after an outage, to load its users and have its providers register again.
+    /// The time that the source gets after an outage, to load its users and have its
+    /// providers register again.
     pub refill_time: Duration,
     /// Whether the source may be written to.
     pub is_two_way: bool,

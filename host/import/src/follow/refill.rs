@@ -47,7 +47,8 @@ impl Refill {
         }
     }
 
-    /// Adds what is still unseen to `listing`, unless the outage ended `time` ago. Returns the number of those instances.
+    /// Adds what is still unseen to `listing`, unless the outage ended `time` ago.
+    /// Returns the number of those instances.
     pub(super) fn complete(&mut self, listing: &mut SourceServices, now: Instant, time: Duration) -> usize {
         if now >= *self.until.get_or_insert(now + time) {
             self.unseen.0.clear();

@@ -97,7 +97,8 @@ impl Follower<'_> {
             let unseen = refill.complete(&mut services, Instant::now(), self.refill_time);
             if unseen > 0 {
                 let item = format!(
-                    "instances that Nacos has not listed since its outage, and that Muster keeps for now: {unseen}"
+                    "instances that Nacos has not listed since its outage, and that Muster keeps for now: \
+                     {unseen}"
                 );
                 self.list_difference(Lane::Services, item);
             }
@@ -141,8 +142,8 @@ impl Follower<'_> {
         self.list_difference(Lane::Services, format!("{} {REMOVED_IN_NACOS}", services::label(name, id)));
     }
 
-    /// Makes Muster the owner of the parts that Nacos has lost: those of `base` that `wanted` lacks. `listed` is what
-    /// the last listing has of the service.
+    /// Makes Muster the owner of the parts that Nacos has lost: those of `base` that `wanted` lacks.
+    /// `listed` is what the last listing has of the service.
     async fn keep_lost_parts(
         &self,
         name: &ServiceName,
@@ -153,7 +154,8 @@ impl Follower<'_> {
         let is_unlisted = |id: &&PartId| !listed.is_some_and(|service| service.contains(id));
         let unlisted: BTreeSet<_> = base.parts.keys().filter(is_unlisted).cloned().collect();
         for id in services::existing(self.server, name, &unlisted).await? {
-            // It is named before a second listing confirms it, because this may be the migration's last round.
+            // It is named before a second listing confirms it, because this may be the
+            // migration's last round.
             self.list_removal(name, &id);
             base.kept.extend((!wanted.contains(&id)).then_some(id));
         }

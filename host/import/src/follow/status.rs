@@ -55,7 +55,8 @@ pub(crate) struct FollowStatus {
     pub(super) changes: u64,
     /// When each printed warning last occurred, so that it appears once.
     warnings: BTreeMap<String, Millis>,
-    /// The items that the plan left out and no round tries again, by kind and name, and how many of them no flag accepts.
+    /// The items that the plan left out and no round tries again, by kind and name, and how many of them
+    /// no flag accepts.
     planned: BTreeMap<String, String>,
     unaccepted: usize,
     /// The kinds and names of the plan's items that a flag accepts.
@@ -148,8 +149,8 @@ impl FollowStatus {
             .filter_map(move |(item, found)| (*found == gap).then_some(item))
     }
 
-    /// Updates the link's report. Once both lanes have completed a round, returns when the earlier one began, and the
-    /// findings.
+    /// Updates the link's report.
+    /// Once both lanes have completed a round, returns when the earlier one began, and the findings.
     pub(super) fn report(&self, lease: &Lease<'_>) -> Option<(Instant, LinkFindings)> {
         let all = || self.items(Gap::LeftOut).chain(self.planned.values()).chain(self.items(Gap::Difference));
         lease.report(|report| {

@@ -181,8 +181,9 @@ impl Follower<'_> {
                 }
                 Outcome::Conflict(md5) => {
                     self.warn(format!(
-                        "configuration {key} has a version of its own in {following}, although {writable} is writable. Make \
-                         the same change in {writable}, or discard it with `muster migration overwrite {key}`"
+                        "configuration {key} has a version of its own in {following}, although {writable} is \
+                         writable. Make the same change in {writable}, or discard it with \
+                         `muster migration overwrite {key}`"
                     ));
                     conflicts.push(KeyedMd5 { key: key.clone(), md5: *md5 });
                 }
@@ -197,7 +198,8 @@ impl Follower<'_> {
         link.lease.report(|report| (report.conflict_count, report.conflicts) = (count, conflicts));
     }
 
-    /// Reads a configuration on both sides, since listings miss items and age, and copies it if one side is unchanged.
+    /// Reads a configuration on both sides, since listings miss items and age, and copies it if one
+    /// side is unchanged.
     async fn examine(
         &self,
         link: &mut ConfigLink<'_>,

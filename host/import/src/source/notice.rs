@@ -63,7 +63,8 @@ notice_kinds! {
     LineEndsRestored, Note,
         "contents whose line ends were converted along with the file, and are restored to match their MD5";
     LineEndsUnverified, Note, "contents whose CRLF line ends are kept, although no MD5 confirms them";
-    DefaultNamespaceCopy, Note, "identical copies under the namespaces '' and 'public', which are imported once";
+    DefaultNamespaceCopy, Note, "identical copies under the namespaces '' and 'public', which are \
+        imported once";
     NullText, Note, "configurations with the text 'null' in a metadata field, which is read as empty";
     UndeclaredNamespace, Note, "namespaces that are used but were never created";
     DubboMetadata, Note,
@@ -72,7 +73,8 @@ notice_kinds! {
     HistorySkipped, Note, "history entries that are left out; see --history";
     AllUsersDisabled, Note,
         "users that are imported as enabled, because the dump disables every user and Nacos ignores the flag";
-    LdapUser, Note, "users created by an LDAP login, which are imported without a password; with [access.ldap] they log in as before and keep their roles";
+    LdapUser, Note, "users created by an LDAP login, which are imported without a password; with \
+                     [access.ldap] they log in as before and keep their roles";
     Vanished, Note, "configurations that were deleted while the source was being read";
     NamingOnly, Note, "the source runs with functionMode=naming, so it serves no configurations";
     ConfigOnly, Note, "the source runs with functionMode=config, so it has no services";
@@ -81,7 +83,8 @@ notice_kinds! {
         "it differs between the namespaces '' and 'public'";
     Superseded, loss("version", "If clients need the earlier one, publish it on Muster"),
         "the dump has a later one with the same key, which is imported";
-    UpdateWithoutRow, loss("statement", "Load the file into the database that it is meant for, and dump that"),
+    UpdateWithoutRow, loss("statement", "Load the file into the database that it is meant for, and \
+        dump that"),
         "the row of this UPDATE is not in the dump";
     UnsupportedGrayRule, loss("beta", "Finish or stop the release in the source, or publish it on Muster"),
         "its rule is empty or of an unknown type";
@@ -94,19 +97,22 @@ notice_kinds! {
         "it is of an unknown type, so the service gets none";
     RedactedSecret, loss("secret", "Set the service's check again on Muster"),
         "the source hides the secrets of health checks";
-    Decrypted, loss("encrypted version", "Import a dump, or publish it on Muster from a client with the plugin"),
+    Decrypted, loss("encrypted version", "Import a dump, or publish it on Muster from a client with \
+        the plugin"),
         "the source only returns it decrypted";
 
     NoServicesInDump, Unknown,
         "services and persistent instances are not in Nacos's database; import them from the running server";
     NotListedOverHttp, Unknown,
-        "Nacos's API lists neither tag releases nor beta releases of configurations without a formal version; \
-         a dump has them, or publish the formal version first";
+        "Nacos's API lists neither tag releases nor beta releases of configurations without a formal \
+         version; a dump has them, or publish the formal version first";
     NamespacesNotListed, Unknown,
         "the source does not list namespaces that were never created; name them with --namespace";
     FieldsNotInApi, Unknown,
-        "the API of Nacos 3 omits the rarely used fields use, effect and schema of configurations; a dump has them";
-    HistoryOfDeleted, Unknown, "Nacos's API does not list the history of deleted configurations; a dump has it";
+        "the API of Nacos 3 omits the rarely used fields use, effect and schema of configurations; a dump \
+         has them";
+    HistoryOfDeleted, Unknown, "Nacos's API does not list the history of deleted configurations; a \
+        dump has it";
 }
 
 impl NoticeKind {

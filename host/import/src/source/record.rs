@@ -72,8 +72,8 @@ pub struct Version {
     pub md5: Md5,
     /// Whether the source has stored another MD5, so that the content was edited by hand or damaged.
     pub has_wrong_md5: bool,
-    /// Whether the source has a second content for this key, which is older. Nacos 2 keeps the namespaces `''`
-    /// and `public` apart, and Muster does not.
+    /// Whether the source has a second content for this key, which is older.
+    /// Nacos 2 keeps the namespaces `''` and `public` apart, and Muster does not.
     pub is_ambiguous: bool,
     /// Owning application.
     pub app: String,

@@ -153,7 +153,8 @@ fn decode_payload(message: Bytes) -> Result<Payload, Status> {
     <Payload as Message>::decode(message).map_err(invalid)
 }
 
-/// Returns the encoded size of a payload's metadata. Protobuf merges repeated occurrences of the field, so all of them count.
+/// Returns the encoded size of a payload's metadata.
+/// Protobuf merges repeated occurrences of the field, so all of them count.
 fn metadata_bytes(mut message: &[u8]) -> Result<usize, DecodeError> {
     let mut total = 0;
     while !message.is_empty() {
@@ -180,7 +181,8 @@ pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStre
 
 /// Ends a stream with the status `UNAVAILABLE`.
 ///
-/// Every SDK reconnects after that. After `OK`, the Python SDK keeps a connection without a stream, and receives no pushes.
+/// Every SDK reconnects after that.
+/// After `OK`, the Python SDK keeps a connection without a stream, and receives no pushes.
 pub(super) fn send_unavailable(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
     stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from(Code::Unavailable as i32))]))
 }

@@ -23,8 +23,8 @@ const DETECTION_DELAY: Millis = Millis::from_secs(20);
 const IDLE_TIMEOUT: Millis = Millis::from_secs(26);
 /// Maximum time from accept to setup. SDKs take well under a second.
 const SETUP_TIMEOUT: Millis = Millis::from_secs(60);
-/// Time after which a client that ignores a reset request is closed. An idle Python SDK leaves at its next health
-/// check, within 10 s; version 2.x would not notice an earlier close.
+/// Time after which a client that ignores a reset request is closed. An idle Python SDK leaves at its next
+/// health check, within 10 s; version 2.x would not notice an earlier close.
 const RESET_TIMEOUT: Millis = Millis::from_secs(15);
 /// Interval between sweeps. Nacos uses 3 s; a shorter one detects lost pushes sooner.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,8 +1,8 @@
 //! gRPC front end for 2.x and 3.x clients. Each HTTP/2 connection is one client.
 //!
 //! `serve` accepts connections, `transport` drives them, `stream` handles the bidirectional stream, and
-//! `liveness` closes idle ones. A [`GrpcRouteTable`] dispatches unary calls. Pushes implement [`ServerRequest`], and a
-//! [`ConnectionObserver`] is notified of connects and disconnects.
+//! `liveness` closes idle ones. A [`GrpcRouteTable`] dispatches unary calls.
+//! Pushes implement [`ServerRequest`], and a [`ConnectionObserver`] is notified of connects and disconnects.
 
 mod compression;
 mod connection;

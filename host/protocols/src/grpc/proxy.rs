@@ -1,7 +1,7 @@
 //! Connections that a trusted proxy relays as TCP.
 //!
-//! Such a connection has the proxy's address, and may end because the proxy stops while its client runs on. Both ends
-//! look alike, so the proxy's other connections decide: they outlive a client, but not the proxy.
+//! Such a connection has the proxy's address, and may end because the proxy stops while its client runs on.
+//! Both ends look alike, so the proxy's other connections decide: they outlive a client, but not the proxy.
 
 use crate::http::parse_address;
 use http::uri::Authority;
@@ -14,8 +14,8 @@ use std::time::Duration;
 /// Time within which a stopping proxy closes all its connections.
 const OUTAGE_WINDOW: Duration = Duration::from_secs(1);
 
-/// Returns whether a client that dialled `authority` and arrived at `local` passed through no proxy. Loopback is a trusted
-/// proxy by default, and also the address of every client on this machine.
+/// Returns whether a client that dialled `authority` and arrived at `local` passed through no proxy.
+/// Loopback is a trusted proxy by default, and also the address of every client on this machine.
 pub(super) fn is_direct(authority: Option<&Authority>, local: SocketAddr) -> bool {
     authority.is_some_and(|authority| {
         let is_local = |ip: IpAddr| ip == local.ip().to_canonical() || ip.is_unspecified();
@@ -66,8 +66,9 @@ impl Drop for RelayedConnection {
 }
 
 impl RelayedConnection {
-    /// Ends a connection that was cut. After [`OUTAGE_WINDOW`], returns whether more of the proxy's connections were cut
-    /// around that time than survived. That also holds for its only one, since nothing shows that the proxy still runs.
+    /// Ends a connection that was cut. After [`OUTAGE_WINDOW`], returns whether more of the proxy's
+    /// connections were cut around that time than survived. That also holds for its only one, since nothing
+    /// shows that the proxy still runs.
     pub(super) async fn ended_with_proxy(self) -> bool {
         let totals = self.0.clone();
         drop(self);

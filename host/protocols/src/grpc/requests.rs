@@ -53,8 +53,8 @@ impl GrpcRouteTable {
 #[derive(serde::Deserialize)]
 struct IgnoredBody {}
 
-/// Fails once the client has been asked to reconnect. After a reset request without a target, the Go SDK stays
-/// if this check passes or fails with a 3xx code.
+/// Fails once the client has been asked to reconnect.
+/// After a reset request without a target, the Go SDK stays if this check passes or fails with a 3xx code.
 fn health_check(ctx: super::GrpcContext<'_, ()>, _: IgnoredBody) -> super::GrpcFuture<'_> {
     let result = if ctx.connection.is_moving() {
         Err(GrpcFailure::with_error_code(codes::FAIL, "this client was asked to reconnect").into())
@@ -64,7 +64,8 @@ fn health_check(ctx: super::GrpcContext<'_, ()>, _: IgnoredBody) -> super::GrpcF
     Box::pin(std::future::ready(result))
 }
 
-/// Handles a unary call and records its outcome. Returns the response and its `errorCode`, or [`codes::SUCCESS`].
+/// Handles a unary call and records its outcome.
+/// Returns the response and its `errorCode`, or [`codes::SUCCESS`].
 pub(super) async fn handle_unary(
     server: &GrpcServer,
     connection: &Arc<Connection>,

@@ -128,7 +128,8 @@ impl GrpcServer {
         if Box::pin(stop.run_until_cancelled(connection.ended_with_proxy())).await == Some(true) {
             tracing::info!(
                 connection = &*connection.id,
-                "connection ended with most others of its proxy; keeping its instances for the reconnect grace"
+                "connection ended with most others of its proxy; keeping its instances for the \
+                 reconnect grace"
             );
             connection.mark_moving();
         }
@@ -136,7 +137,8 @@ impl GrpcServer {
     }
 }
 
-/// Completes when the connection is to be closed. Once the node is stopping, its open calls may finish instead.
+/// Completes when the connection is to be closed.
+/// Once the node is stopping, its open calls may finish instead.
 async fn closed_before_stop(connection: &Connection, stop: &CancellationToken) {
     connection.close.cancelled().await;
     if stop.is_cancelled() {

@@ -123,7 +123,12 @@ impl GrpcServer {
             match payload.decode::<Ack>() {
                 Ok(ack) => self.handle_ack(connection, &ack).await,
                 Err(error) => {
-                    tracing::debug!(connection = &*connection.id, kind, %error, "failed to decode an acknowledgement")
+                    tracing::debug!(
+                        connection = &*connection.id,
+                        kind,
+                        %error,
+                        "failed to decode an acknowledgement"
+                    )
                 }
             }
         } else {

@@ -47,7 +47,8 @@ const MAX_HEADER_BYTES: u32 = 16 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Send buffer per stream, in addition to the message being written.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
-/// Time that a stopping node gives a client without open calls to read the last responses and acknowledge `GOAWAY`.
+/// Time that a stopping node gives a client without open calls to read the last responses
+/// and acknowledge `GOAWAY`.
 const LINGER: Duration = Duration::from_secs(1);
 /// Status in the access log of a call that timed out. Source: HTTP.
 const GATEWAY_TIMEOUT: i32 = 504;
@@ -116,7 +117,8 @@ impl<'a> GrpcTransport<'a> {
             .await?
     }
 
-    /// Sends `GOAWAY`, answers the calls that were accepted, and then ends the stream, which makes SDKs reconnect.
+    /// Sends `GOAWAY`, answers the calls that were accepted, and then ends the stream, which
+    /// makes SDKs reconnect.
     async fn drain<I: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         socket: &CorkedSocket<I>,

@@ -95,7 +95,8 @@ impl ConnectionAdmission {
         AdmissionPermit { activity, is_reserve, pool: pool.clone(), ticket }
     }
 
-    /// Evicts a connection of the heaviest address: an idle one, or the oldest if `address` has less than its share.
+    /// Evicts a connection of the heaviest address: an idle one, or the oldest if `address` has less
+    /// than its share.
     fn try_evict(&mut self, address: IpAddr, now: Instant) -> bool {
         if self.last_warning.is_none_or(|last| now.duration_since(last) >= WARNING_INTERVAL) {
             self.last_warning = Some(now);

@@ -23,7 +23,8 @@ pub(super) struct OverTls;
 
 /// Returns whether a page of another origin sent the request.
 ///
-/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback addresses. Elsewhere, `Origin` must name the host.
+/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback addresses.
+/// Elsewhere, `Origin` must name the host.
 pub fn is_foreign(head: &Parts) -> bool {
     if let Some(site) = head.headers.get(&FETCH_SITE) {
         return site != "same-origin" && site != "none";
@@ -50,7 +51,8 @@ fn is_console(head: &Parts) -> bool {
     head.headers.get(&CONSOLE).is_some_and(|value| value == "1")
 }
 
-/// Returns whether a large response should be compressed. Only the console's are, to save the node's CPU time.
+/// Returns whether a large response should be compressed.
+/// Only the console's are, to save the node's CPU time.
 pub fn wants_gzip(head: &Parts) -> bool {
     let codings = header_text(&head.headers, ACCEPT_ENCODING).unwrap_or_default();
     is_console(head) && codings.split(',').any(|coding| coding.trim() == "gzip")
@@ -67,8 +69,8 @@ pub(super) fn check_signed_in(head: &Parts, principal: Principal) -> Result<Prin
 /// Returns the token in the session cookie, if the request may use it.
 ///
 /// # Errors
-/// Denies a change that a foreign page sent without a bearer token, even if it needs no login, and a change with
-/// the cookie but without the console's header.
+/// Denies a change that a foreign page sent without a bearer token, even if it needs no login, and a change
+/// with the cookie but without the console's header.
 pub(super) fn session_token<'a>(
     head: &'a Parts,
     requirement: AccessRequirement,
@@ -108,8 +110,8 @@ pub(super) fn cookie<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
     std::str::from_utf8(value).ok().filter(|token| !token.is_empty())
 }
 
-/// Returns the `Set-Cookie` value that stores `token` for `seconds`, for all routes under the console's path, or
-/// else under `context_path`.
+/// Returns the `Set-Cookie` value that stores `token` for `seconds`, for all routes under the console's path,
+/// or else under `context_path`.
 pub(super) fn set_cookie(
     head: &Parts,
     authenticator: &dyn Authenticator,

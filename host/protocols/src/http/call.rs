@@ -231,7 +231,8 @@ impl HttpRequest<'_> {
         self.client_ip().to_string()
     }
 
-    /// Returns whether a program on this machine sent the request itself: not a proxy, a web page or a plugin.
+    /// Returns whether a program on this machine sent the request itself: not a proxy, a web page
+    /// or a plugin.
     pub fn is_local(&self) -> bool {
         is_local(self.head, self.peer)
     }

@@ -11,8 +11,9 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Returns the address of the client: the last hop that is not one of the trusted `proxies`.
 ///
-/// Each proxy appends the address of its peer to `X-Forwarded-For`, so the header is read from the right. Everything to the left
-/// of the first untrusted or malformed entry was written by the client. `X-Real-IP` is used if there is no such header.
+/// Each proxy appends the address of its peer to `X-Forwarded-For`, so the header is read from the right.
+/// Everything to the left of the first untrusted or malformed entry was written by the client. `X-Real-IP` is
+/// used if there is no such header.
 pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowList) -> IpAddr {
     let name = if headers.contains_key(FORWARDED_FOR) { FORWARDED_FOR } else { REAL_IP };
     let lines = headers.get_all(name).into_iter().rev();
@@ -49,7 +50,8 @@ fn warn_of_untrusted_proxy(peer: IpAddr, proxies: &TargetAllowList) {
         tracing::warn!(
             %peer,
             setting = %suggested_setting(peer, proxies),
-            "ignoring X-Forwarded-For and X-Real-IP from an untrusted address; if it is your load balancer, add it to http.proxies"
+            "ignoring X-Forwarded-For and X-Real-IP from an untrusted address; if it is your load balancer, \
+             add it to http.proxies"
         );
     });
 }
@@ -59,8 +61,8 @@ fn suggested_setting(peer: IpAddr, proxies: &TargetAllowList) -> String {
     format!("http.proxies = [{listed}\"{peer}\"]")
 }
 
-/// Marks a request that one of this node's plugins sent. It comes from loopback, but a remote client may have chosen its content,
-/// so it is neither a local caller nor a trusted proxy.
+/// Marks a request that one of this node's plugins sent. It comes from loopback, but a remote client may have
+/// chosen its content, so it is neither a local caller nor a trusted proxy.
 pub(super) fn mark_as_relayed(headers: &mut HeaderMap) {
     headers.remove(FORWARDED_FOR);
     headers.remove(REAL_IP);

@@ -46,8 +46,8 @@ impl<'a> AuthorizationHeader<'a> {
     /// Parses the header, and the session cookie if a route with this requirement accepts it.
     ///
     /// # Errors
-    /// See [`browser::session_token`]. With `allows_foreign_origins`, a request of a foreign page has no session
-    /// instead.
+    /// See [`browser::session_token`].
+    /// With `allows_foreign_origins`, a request of a foreign page has no session instead.
     pub(super) fn with_session(
         head: &'a Parts,
         requirement: AccessRequirement,

@@ -138,10 +138,11 @@ impl ApiError {
         Self::server_error(&incident(error))
     }
 
-    /// This node cannot serve the request, but another member may (503): it is overloaded, stopping or without a quorum.
+    /// This node cannot serve the request, but another member may (503): it is overloaded, stopping or
+    /// without a quorum.
     ///
-    /// Load balancers repeat such a request and count it against the member. For a failure that all members share, use
-    /// [`ApiError::server_error`].
+    /// Load balancers repeat such a request and count it against the member.
+    /// For a failure that all members share, use [`ApiError::server_error`].
     pub fn unavailable(error: &impl fmt::Display) -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,

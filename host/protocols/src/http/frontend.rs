@@ -231,8 +231,8 @@ impl HttpFrontend {
     }
 
     /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
-    /// caller may be valid. An anonymous caller is still asked to authenticate, upon which the local CLI signs
-    /// with the key file.
+    /// caller may be valid.
+    /// An anonymous caller is still asked to authenticate, upon which the local CLI signs with the key file.
     fn denial(&self, denied: AccessDenied, route: &Route) -> ApiError {
         match self.status.not_loaded_error() {
             Some(reason) if denied != AccessDenied::Unauthenticated => ApiError::unavailable(&reason),
@@ -359,9 +359,23 @@ impl HttpFrontend {
         let path = head.uri.path();
         let id = id.as_ref().map(RequestId::as_str);
         if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_server_error() {
-            tracing::warn!(id, client = %self.client_ip(routed), %method, path, error = %error.text(), "request failed");
+            tracing::warn!(
+                id,
+                client = %self.client_ip(routed),
+                %method,
+                path,
+                error = %error.text(),
+                "request failed"
+            );
         } else {
-            tracing::debug!(id, client = %self.client_ip(routed), %method, path, error = %error.text(), "refused");
+            tracing::debug!(
+                id,
+                client = %self.client_ip(routed),
+                %method,
+                path,
+                error = %error.text(),
+                "refused"
+            );
         }
         render_error(head, &route.family, error)
     }

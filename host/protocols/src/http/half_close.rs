@@ -1,8 +1,9 @@
 //! Lets a client that closes its sending side after a request still receive the response.
 //!
-//! Scripts such as `printf … | nc` do this. hyper drops the request when it reads end-of-file before it has written the response.
-//! Its `half_close` option would stop it from noticing clients that disconnect during a long poll. So end-of-file is withheld while
-//! a response is owed, and then reported one poll late, so that a response that is ready gets written.
+//! Scripts such as `printf … | nc` do this. hyper drops the request when it reads end-of-file before it has
+//! written the response. Its `half_close` option would stop it from noticing clients that disconnect during a
+//! long poll. So end-of-file is withheld while a response is owed, and then reported one poll late, so that a
+//! response that is ready gets written.
 
 use futures_util::task::AtomicWaker;
 use std::io::{self, IoSlice};
@@ -12,7 +13,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Counts the requests of a connection that were received completely and are being handled. Long polls do not count.
+/// Counts the requests of a connection that were received completely and are being handled.
+/// Long polls do not count.
 #[derive(Default)]
 pub(super) struct OwedResponses {
     count: AtomicUsize,

@@ -49,7 +49,8 @@ macro_rules! async_handler {
     };
 }
 
-/// Creates a [`RouteHandler`] that tries a synchronous fast path, and falls back to `async_handler!(handler)`.
+/// Creates a [`RouteHandler`] that tries a synchronous fast path, and falls back to
+/// `async_handler!(handler)`.
 #[macro_export]
 macro_rules! fast_path_handler {
     ($fast_path:path, $handler:path) => {

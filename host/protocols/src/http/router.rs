@@ -300,7 +300,8 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         HttpRoutes { table: self.table, state: self.state.clone(), resource_kind }
     }
 
-    /// Adds a route of the admin API whose handler encodes the response itself; see also [`route!`](crate::route).
+    /// Adds a route of the admin API whose handler encodes the response itself; see also
+    /// [`route!`](crate::route).
     pub fn route<R: muster_api::Route>(&mut self, family: RouteFamily, run: RouteHandler<S>) {
         let methods = match R::METHOD {
             muster_api::Method::Get => GET,

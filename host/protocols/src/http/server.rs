@@ -64,7 +64,11 @@ pub async fn serve(
             // An evicted connection keeps its file descriptor until its task has ended.
             accepted = listener.accept(), if connections.len() <= max_sockets => match accepted {
                 Ok((stream, peer)) => {
-                    let accepted = AcceptedConnection { stream, peer, permit: admission.admit(peer.ip(), tokio::time::Instant::now()) };
+                    let accepted = AcceptedConnection {
+                        stream,
+                        peer,
+                        permit: admission.admit(peer.ip(), tokio::time::Instant::now()),
+                    };
                     connections.spawn(connection(shared.clone(), accepted, tls.clone(), stop.clone()));
                 }
                 Err(error) => {
@@ -248,7 +252,10 @@ async fn connection(
     let mut first_byte = [0];
     // A connection that never sends anything would not reach the head timeout.
     let has_data = tokio::select! {
-        peeked = tokio::time::timeout(shared.0.settings.limits.head_timeout, stream.peek(&mut first_byte)) => {
+        peeked = tokio::time::timeout(
+            shared.0.settings.limits.head_timeout,
+            stream.peek(&mut first_byte)
+        ) => {
             matches!(peeked, Ok(Ok(1)))
         }
         () = stop.cancelled() => false,

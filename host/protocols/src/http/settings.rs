@@ -102,7 +102,8 @@ impl ApiCompatibility {
             return None;
         }
         let text = format!(
-            "Current API will be deprecated: it is switched off by the setting compat.{key}, please use {} instead.",
+            "Current API will be deprecated: it is switched off by the setting compat.{key}, please use {} \
+             instead.",
             family.replacement
         );
         Some(ApiError::coded(StatusCode::GONE, codes::API_DEPRECATED, text).render(ErrorFormat::Envelope))

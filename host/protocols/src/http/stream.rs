@@ -1,7 +1,7 @@
 //! Streamed response bodies, written by a blocking thread and read by the connection.
 //!
-//! A body is complete only after [`BodyWriter::finish`]. If the writer fails, panics or gives up, the body ends with an error: HTTP/1.1
-//! closes the connection without the last chunk, and HTTP/2 resets the stream.
+//! A body is complete only after [`BodyWriter::finish`]. If the writer fails, panics or gives up, the body
+//! ends with an error: HTTP/1.1 closes the connection without the last chunk, and HTTP/2 resets the stream.
 
 use bytes::Bytes;
 use std::fmt;
@@ -60,7 +60,8 @@ impl BodyStream {
         if end.is_ok() {
             return Poll::Ready(None);
         }
-        // hyper discards its write buffer when a body fails. Let it flush first: the last bytes may state the cause.
+        // hyper discards its write buffer when a body fails.
+        // Let it flush first: the last bytes may state the cause.
         context.waker().wake_by_ref();
         Poll::Pending
     }

@@ -30,8 +30,8 @@ pub fn respond<R: Route>(response: &R::Response) -> HttpResult {
 /// Registers the handler of a route of `muster-api`: `route!(routes, V3, ListKeys => list_keys)`.
 ///
 /// The handler takes the call and the request, and returns the route's response. Write `async` before an
-/// asynchronous one. Write `untyped` before the route if the handler takes only the call, because it shares its
-/// parameters with Nacos's older routes.
+/// asynchronous one. Write `untyped` before the route if the handler takes only the call, because it shares
+/// its parameters with Nacos's older routes.
 #[macro_export]
 macro_rules! route {
     ($routes:expr, $family:expr, untyped $route:ty => async $handler:path) => {

@@ -1,7 +1,7 @@
 //! Deserializes the parameters of a request, with the rules and messages of [`Params`].
 //!
-//! A blank parameter counts as absent. A struct that is flattened may have only text and enums, because serde reads
-//! its fields before it knows their types.
+//! A blank parameter counts as absent. A struct that is flattened may have only text and enums, because serde
+//! reads its fields before it knows their types.
 
 use super::error::ApiError;
 use super::params::{BoolSyntax, Params};
@@ -121,7 +121,8 @@ impl<'de> de::Deserializer<'de> for Parameter<'_> {
     }
 
     serde::forward_to_deserialize_any! {
-        i8 i16 char str string bytes byte_buf unit unit_struct tuple tuple_struct map struct identifier ignored_any
+        i8 i16 char str string bytes byte_buf unit unit_struct tuple tuple_struct
+        map struct identifier ignored_any
     }
 }
 

@@ -8,7 +8,8 @@ use std::io;
 /// Maximum line length. A row is about as large as the request that wrote it.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
 
-/// Precedes the fingerprint of a secret's key. No string in a row contains it, since its quotes are not escaped.
+/// Precedes the fingerprint of a secret's key.
+/// No string in a row contains it, since its quotes are not escaped.
 const SEAL_KEY: &[u8] = br#""seal":{"key":""#;
 
 /// Error reading a backup. Line numbers start at 1.

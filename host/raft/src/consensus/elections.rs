@@ -1,7 +1,7 @@
 //! Pre-vote, election timeouts and leadership transfer.
 //!
-//! openraft's own timer and pre-vote are disabled. They judge the leader by messages that pass through the Raft
-//! task, which waits for the disk when it votes, truncates or purges, and they do not order concurrent
+//! openraft's own timer and pre-vote are disabled. They judge the leader by messages that pass through the
+//! Raft task, which waits for the disk when it votes, truncates or purges, and they do not order concurrent
 //! candidates. This module decides instead:
 //!
 //! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task.
@@ -31,8 +31,8 @@ use tokio::time::{Instant, sleep, timeout};
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// Writes stall this long when the leader is killed, but a leader on a busy machine must not be deposed.
 pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
-/// A member votes for no other this long after it has heard the leader. Shorter than the election timeout, so that a
-/// candidate that won the pre-vote is not rejected.
+/// A member votes for no other this long after it has heard the leader.
+/// Shorter than the election timeout, so that a candidate that won the pre-vote is not rejected.
 const FOLLOWER_LEASE: Duration = Duration::from_millis(450);
 /// Maximum random addition to the timeout, to avoid split votes.
 const ELECTION_JITTER: Duration = Duration::from_millis(150);
@@ -255,7 +255,8 @@ impl ElectionDriver {
         let ready = metrics.wait_for(|metrics| is_replaced(metrics) || find_target(metrics).is_some());
         let target = find_target(&*ready.await.ok()?);
         if let Some(target) = target {
-            // This cannot be undone. If the target fails, this leader loses its quorum and the others elect one.
+            // This cannot be undone.
+            // If the target fails, this leader loses its quorum and the others elect one.
             self.raft.trigger().transfer_leader(target).await.ok()?;
         }
         metrics.wait_for(is_replaced).await.ok().map(drop)

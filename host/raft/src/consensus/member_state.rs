@@ -158,7 +158,11 @@ impl NodeState {
     /// Records that a peer rejected this member's identity.
     pub(crate) fn record_rejection(&self, by: NodeId, rejection: IdentityRejection) {
         if self.rejections().insert(by, rejection.clone()).is_none() {
-            tracing::error!(by, reason = %rejection, "rejected by a peer; this member takes no part in its group");
+            tracing::error!(
+                by,
+                reason = %rejection,
+                "rejected by a peer; this member takes no part in its group"
+            );
         }
     }
 
@@ -213,10 +217,18 @@ impl NodeState {
         if is_low != was_low {
             self.low_on_space.store(is_low, Ordering::Release);
             if is_low {
-                tracing::error!(free = space.free, path = %self.path.display(), "the disk is full; rejecting durable writes");
+                tracing::error!(
+                    free = space.free,
+                    path = %self.path.display(),
+                    "the disk is full; rejecting durable writes"
+                );
             } else {
                 self.ballast.allocate();
-                tracing::info!(free = space.free, path = %self.path.display(), "disk space is available again");
+                tracing::info!(
+                    free = space.free,
+                    path = %self.path.display(),
+                    "disk space is available again"
+                );
             }
         }
         Some(space)

@@ -1,7 +1,7 @@
 //! The messages between members, and their exchange over a [`Transport`] that the node provides.
 //!
-//! Every request names its [`RaftGroupId`], so that two clusters connected by a wrong member list never mix their
-//! logs.
+//! Every request names its [`RaftGroupId`], so that two clusters connected by a wrong member list never
+//! mix their logs.
 
 use crate::consensus::member_state::MemberReport;
 use crate::consensus::peer_progress::ProgressReport;
@@ -19,8 +19,8 @@ use std::time::Duration;
 
 /// Carries calls to other nodes.
 pub trait Transport: Send + Sync + 'static {
-    /// Sends `request` and the raw bytes of `attachment` to [`Store::serve`](crate::Store::serve) on node `target`,
-    /// and returns its response.
+    /// Sends `request` and the raw bytes of `attachment` to [`Store::serve`](crate::Store::serve) on node
+    /// `target`, and returns its response.
     fn call(&self, target: u64, request: Box<RawValue>, attachment: Vec<u8>, timeout: Duration)
     -> CallFuture;
 }

@@ -58,7 +58,8 @@ impl RaftOptions {
             cluster_name: "muster".into(),
             heartbeat_interval: 250,
             // `elections` decides when to campaign, and when a follower's lease ends. These two only set when
-            // a vote is logged as late, and how long after a quorum's acknowledgement the leader accepts writes.
+            // a vote is logged as late, and how long after a quorum's acknowledgement the
+            // leader accepts writes.
             enable_elect: false,
             election_timeout_min: 450,
             election_timeout_max: lease,

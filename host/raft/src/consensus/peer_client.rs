@@ -25,8 +25,8 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The next heartbeat waits for the previous one.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
-/// openraft purges no entry that a member still needs, until a request to it fails. One is made to fail after this
-/// long, so that a member that never catches up cannot make the log grow without limit.
+/// openraft purges no entry that a member still needs, until a request to it fails. One is made to fail after
+/// this long, so that a member that never catches up cannot make the log grow without limit.
 const PURGE_DELAY_LIMIT: Duration = Duration::from_secs(30);
 const CHUNK_BYTES: u64 = 512 << 10;
 /// Attempts per chunk, so that a short outage does not restart a large snapshot.

@@ -1,7 +1,7 @@
 //! Group commit.
 //!
-//! Proposals that queue up during one write share the next entry, and so its fsync. The batch lingers briefly for
-//! writers that were just answered; otherwise two writers would alternate and each wait for two fsyncs.
+//! Proposals that queue up during one write share the next entry, and so its fsync. The batch lingers briefly
+//! for writers that were just answered; otherwise two writers would alternate and each wait for two fsyncs.
 //! openraft's own batching lingers for a fixed time, which a lone writer would wait too.
 
 use crate::consensus::member_state::{NodeState, has_lost_quorum};
@@ -28,8 +28,8 @@ const LINGER: (u32, Duration) = (2, Duration::from_millis(8));
 /// Yields needed for a received request to get here: one to poll its socket, one to read it.
 const LINGER_YIELDS: usize = 2;
 
-/// Writers that have not returned after this long are considered idle. Those at a follower return only after it has
-/// applied their entry.
+/// Writers that have not returned after this long are considered idle.
+/// Those at a follower return only after it has applied their entry.
 const IDLE_AFTER: Duration = Duration::from_millis(40);
 
 /// Wait for an entry's outcome after losing leadership; the next leader's first message usually settles it.
@@ -155,7 +155,8 @@ async fn write(raft: &Raft, metrics: &mut MetricsWatch, batch: Vec<Proposal>) {
     }
 }
 
-/// Waits until this node has lost leadership or its quorum. The write would stay pending until it hears of a leader.
+/// Waits until this node has lost leadership or its quorum.
+/// The write would stay pending until it hears of a leader.
 async fn wait_for_lost_leadership(metrics: &mut MetricsWatch) {
     let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || has_lost_quorum(metrics));
     if lost.await.is_err() {

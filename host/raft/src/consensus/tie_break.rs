@@ -5,8 +5,8 @@
 //! pre-votes the higher id proceeds.
 //!
 //! A vote counts only while its election runs, so an election that is repeated too early never ends. The time
-//! allowed for one follows the latency of this member's disk. It doubles after each failed election, because the
-//! disks of the others may be slower.
+//! allowed for one follows the latency of this member's disk.
+//! It doubles after each failed election, because the disks of the others may be slower.
 
 use crate::types::NodeId;
 use std::time::Duration;

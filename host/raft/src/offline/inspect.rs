@@ -175,9 +175,12 @@ impl Examiner<'_> {
             let Err(error) = command.decode() else { continue };
             self.findings.push(Finding {
                 kind: FindingKind::Quarantine,
-                description: format!("this release does not know command {number} of log entry {index}: {error}"),
-                remedy: "It is not in the rows yet, and would be put into quarantine. Start a release that knows it: \
-                         the newest one that any member runs."
+                description: format!(
+                    "this release does not know command {number} of log entry {index}: \
+                    {error}"
+                ),
+                remedy: "It is not in the rows yet, and would be put into quarantine. Start a release that \
+                         knows it: the newest one that any member runs."
                     .into(),
             });
         }
@@ -305,9 +308,9 @@ impl Examiner<'_> {
 
 fn unknown_command_remedy(path: &Path) -> String {
     format!(
-        "If other members run a newer release, they may have applied it, and the rows of this node differ: upgrade it and {}. \
-         If all members skipped it, the write did not happen: write it again if you need it, and clear the alert with \
-         clearQuarantine.",
+        "If other members run a newer release, they may have applied it, and the rows of this node differ: \
+         upgrade it and {}. If all members skipped it, the write did not happen: write it again if you need \
+         it, and clear the alert with clearQuarantine.",
         rebuild_advice(path)
     )
 }
@@ -321,9 +324,9 @@ fn quarantine_finding(entry: &QuarantinedCommand, path: &Path) -> Finding {
     let remedy = match is_decodable {
         false => unknown_command_remedy(path),
         true => format!(
-            "This release knows the command. If other members have applied it, the rows of this node differ from theirs: {}. If \
-             all members skipped it, or this is a single node, the write did not happen: write it again if you need it, and \
-             clear the alert with clearQuarantine.",
+            "This release knows the command. If other members have applied it, the rows of this node differ \
+             from theirs: {}. If all members skipped it, or this is a single node, the write did not happen: \
+             write it again if you need it, and clear the alert with clearQuarantine.",
             rebuild_advice(path)
         ),
     };

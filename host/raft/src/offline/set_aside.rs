@@ -7,7 +7,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Moves the data file at `path` and the files that belong to it into a new directory beside it. Returns that directory.
+/// Moves the data file at `path` and the files that belong to it into a new directory beside it.
+/// Returns that directory.
 ///
 /// Nothing is deleted. The caller must make sure that other members hold the data.
 ///

@@ -26,9 +26,9 @@ use std::ops::{Range, RangeFrom};
 /// writes, and keep reading the older formats; `tests/fixtures` has a file of each.
 ///
 /// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
-/// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in the
-/// history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported instances.
-/// Format 6 added check bindings, and the previous checks of services.
+/// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in
+/// the history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported
+/// instances. Format 6 added check bindings, and the previous checks of services.
 pub(crate) const FORMAT: u32 = 6;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
@@ -63,8 +63,8 @@ pub(crate) mod meta {
     pub(crate) const APPLIED: &str = "applied";
     /// The current snapshot, `SnapshotRecord`.
     pub(crate) const SNAPSHOT_FILE: &str = "copy";
-    /// Snapshot record of release 0.1.0, which stored snapshots in the data file. If present, [`SNAPSHOT_FILE`] is
-    /// stale.
+    /// Snapshot record of release 0.1.0, which stored snapshots in the data file.
+    /// If present, [`SNAPSHOT_FILE`] is stale.
     pub(crate) const SNAPSHOT: &str = "snapshot";
     /// Current and previous incarnations, see `identity`. Absent in files of older releases.
     pub(crate) const INCARNATIONS: &str = "lives";

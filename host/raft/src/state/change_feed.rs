@@ -32,8 +32,8 @@ pub struct CommittedChanges {
 pub struct ChangeFeed {
     /// The channel to the naming loop.
     pub naming: mpsc::Sender<CommittedChanges>,
-    /// Observer of [`RowFamily::Config`] and [`RowFamily::Access`] rows. If `None`, they go to the naming loop,
-    /// with content.
+    /// Observer of [`RowFamily::Config`] and [`RowFamily::Access`] rows.
+    /// If `None`, they go to the naming loop, with content.
     pub observer: Option<Arc<dyn RowObserver>>,
 }
 
@@ -68,8 +68,8 @@ impl ChangeFeed {
             )
     }
 
-    /// Like [`Self::wants`], for a row that an entry changes. New entries of the health log tell every member why
-    /// an instance changed.
+    /// Like [`Self::wants`], for a row that an entry changes.
+    /// New entries of the health log tell every member why an instance changed.
     pub(crate) fn wants_change(&self, key: &RowKey) -> bool {
         self.wants(key) || matches!(key, RowKey::HealthTransition(_))
     }
@@ -91,7 +91,8 @@ impl ChangeFeed {
             Some(_) => rows.range::<&[u8]>(end..naming_end())?,
             None => rows.range::<&[u8]>(end..)?,
         };
-        // Bindings come first, or the stored verdicts would seem to have no check. Without an observer, `after` has them.
+        // Bindings come first, or the stored verdicts would seem to have no check.
+        // Without an observer, `after` has them.
         let bindings = check_bindings();
         let bindings = rows.range::<&[u8]>(bindings.start.as_slice()..bindings.end.as_slice())?;
         let bindings = bindings.filter(|_| self.observer.is_some());

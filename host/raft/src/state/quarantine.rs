@@ -19,8 +19,8 @@
 //!
 //! # Limits
 //!
-//! Up to [`MAX_QUARANTINED`] commands are stored, truncated to [`MAX_COMMAND_BYTES`] with [`MAX_REASON_BYTES`] bytes of the reason.
-//! Further ones are only logged and counted.
+//! Up to [`MAX_QUARANTINED`] commands are stored, truncated to [`MAX_COMMAND_BYTES`] with
+//! [`MAX_REASON_BYTES`] bytes of the reason. Further ones are only logged and counted.
 
 use crate::schema::tables::{QUARANTINE, meta};
 use crate::storage::db::{Db, Txn, TxnError, decode, encode, get_meta, put_meta};

@@ -36,11 +36,12 @@ pub(crate) fn catch_up(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
     Ok(())
 }
 
-/// Repairs a log that was purged beyond the rows, as older releases left it when a snapshot failed to install.
+/// Repairs a log that was purged beyond the rows, as older releases left it when a snapshot
+/// failed to install.
 ///
-/// The member stops claiming the missing entries, so the leader sends them again. That is safe: it needed the snapshot, so a
-/// majority had committed the snapshot's last entry without it. Entries after the gap are different, as it may have acknowledged
-/// them: then the file is corrupt.
+/// The member stops claiming the missing entries, so the leader sends them again. That is safe: it needed the
+/// snapshot, so a majority had committed the snapshot's last entry without it. Entries after the gap are
+/// different, as it may have acknowledged them: then the file is corrupt.
 pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
     let applied = db.read(get_applied)?;
     let Some(purged) = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::PURGED))? else { return Ok(()) };

@@ -1,10 +1,12 @@
 //! Checksums of rows and log entries.
 //!
-//! A stored value is [`TAG`], the CRC-32 of its key and payload (little-endian), and the JSON payload. redb computes a new
-//! checksum for every page that it rewrites, whatever the page held; this one is computed once and stays with the value.
+//! A stored value is [`TAG`], the CRC-32 of its key and payload (little-endian), and the JSON payload. redb
+//! computes a new checksum for every page that it rewrites, whatever the page held; this one is computed once
+//! and stays with the value.
 //!
-//! Formats 1 and 2 stored the payload alone. Such values are accepted, because offline tools read old files as they are and a
-//! migration may be postponed. They start with `{"`, which differs from [`TAG`] in both bytes.
+//! Formats 1 and 2 stored the payload alone. Such values are accepted, because offline tools read old files
+//! as they are and a migration may be postponed. They start with `{"`, which differs from [`TAG`] in both
+//! bytes.
 
 use crate::storage::db_error::TxnError;
 

@@ -4,9 +4,9 @@
 //! fsync. Purges are not synced: the prefix rule (see [`db`](crate::storage::db)) ensures that an entry is
 //! only lost together with the rows that replace it.
 //!
-//! An append returns before it is synced, so that the leader replicates meanwhile. Only replication reads such
-//! entries: they are applied once they are durable here, so the rows are never ahead of the log. One write runs
-//! at a time.
+//! An append returns before it is synced, so that the leader replicates meanwhile. Only replication reads
+//! such entries: they are applied once they are durable here, so the rows are never ahead of the log. One
+//! write runs at a time.
 //!
 //! The log in the file is never purged beyond the rows. openraft requests that while a snapshot is being
 //! installed, which may still fail. Such a purge only hides the entries from the running Raft; the
@@ -115,7 +115,10 @@ impl LogStore {
 
     /// Returns whether a write has been in progress for several seconds.
     pub(crate) fn is_stalled(&self) -> bool {
-        matches!(*self.write_state.borrow(), WriteState::Running { since, .. } if since.elapsed() > MAX_DISK_STALL)
+        matches!(
+            *self.write_state.borrow(),
+            WriteState::Running { since, .. } if since.elapsed() > MAX_DISK_STALL
+        )
     }
 
     /// Returns how long a durable write takes, judging by the last one and by the one in progress.

@@ -1,8 +1,8 @@
 //! Adds checksums to the rows and log entries of a file that was written in format 1 or 2.
 //!
-//! This runs after redb's integrity check, in place, in small durable transactions. Opening the file has already raised its format
-//! and set [`meta::MIGRATING`], which the last transaction removes. An interrupted migration continues at the next start; until
-//! then, values with and without a checksum are both readable.
+//! This runs after redb's integrity check, in place, in small durable transactions. Opening the file has
+//! already raised its format and set [`meta::MIGRATING`], which the last transaction removes. An interrupted
+//! migration continues at the next start; until then, values with and without a checksum are both readable.
 
 use crate::schema::tables::{FORMAT, LOG, META, ROWS, meta};
 use crate::space::free_space::DiskSpace;
@@ -19,7 +19,8 @@ const LOG_EVERY_BATCHES: u64 = 64;
 type ValueTable<K> = TableDefinition<'static, K, &'static [u8]>;
 
 impl Db {
-    /// Migrates the file if it needs that. Stops early, to continue at the next start, when the disk is nearly full.
+    /// Migrates the file if it needs that.
+    /// Stops early, to continue at the next start, when the disk is nearly full.
     pub(crate) fn migrate(&self) -> Result<(), DbError> {
         if self.read(|txn| txn.meta(meta::MIGRATING))?.is_none() {
             return Ok(());
@@ -55,7 +56,8 @@ impl Db {
     }
 }
 
-/// Migrates a batch of the values whose keys follow `after`. Returns the last key visited, or `None` at the end of the table.
+/// Migrates a batch of the values whose keys follow `after`.
+/// Returns the last key visited, or `None` at the end of the table.
 pub(crate) fn migrate_batch<K: Key + 'static>(
     txn: &WriteTransaction,
     table: ValueTable<K>,

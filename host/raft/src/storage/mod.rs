@@ -1,4 +1,5 @@
-//! The data file (redb) and the snapshot files: transactions, rows, the Raft log, caches, checksums and compaction.
+//! The data file (redb) and the snapshot files: transactions, rows, the Raft log, caches,
+//! checksums and compaction.
 
 pub(crate) mod checksum;
 pub(crate) mod chunked_content;

@@ -16,8 +16,8 @@ const COMMIT_BYTES: u64 = 16 * PAGE;
 /// Bytes that removing a chunk writes: its page is only dropped from a branch.
 const CHUNK_REMOVAL_BYTES: u64 = 256;
 
-/// Returns an upper estimate of the bytes that `command`, of `encoded_len` bytes, adds to the data file. Pages that it frees do not
-/// count, because they are in use until it has committed.
+/// Returns an upper estimate of the bytes that `command`, of `encoded_len` bytes, adds to the data file.
+/// Pages that it frees do not count, because they are in use until it has committed.
 pub(crate) fn estimate(
     rows: &LatestRows<'_>,
     command: &Command,
@@ -70,7 +70,10 @@ fn removes(command: &Command) -> bool {
             matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. } | ConfigOp::Abort { .. })
         }
         Command::ConfigChange(change) => {
-            matches!(&**change, ChangeCommand::Decide { decision, .. } if decision.outcome == ProposalOutcome::Aborted)
+            matches!(
+                &**change,
+                ChangeCommand::Decide { decision, .. } if decision.outcome == ProposalOutcome::Aborted
+            )
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
         Command::RecordItems(record) => record.holder.is_none(),

@@ -1,6 +1,7 @@
 //! Admits a write only if everything that it will write fits on the disks.
 //!
-//! A committed command must be applied, and a node that cannot apply it cannot start. So the leader decides before the commit.
+//! A committed command must be applied, and a node that cannot apply it cannot start.
+//! So the leader decides before the commit.
 
 use crate::error::ProposeError;
 use crate::space::reservations::SpaceReservation;
@@ -14,7 +15,8 @@ use std::collections::BTreeSet;
 const AMPLE_SPACE_BYTES: u64 = 1 << 30;
 
 impl Store {
-    /// Checks that this node can write `command`, if it leads. The result must be held until the command is applied.
+    /// Checks that this node can write `command`, if it leads.
+    /// The result must be held until the command is applied.
     pub(super) async fn admit_write(
         &self,
         command: &EncodedCommand,

@@ -1,7 +1,8 @@
 //! Returns the space of deleted data to the file system when the disk is nearly full.
 //!
-//! Deleting rows frees nothing by itself: their pages stay in the data file, and their content in the log and in the snapshot. So
-//! the file is compacted, and a new snapshot replaces the old one and the log where it is smaller than both.
+//! Deleting rows frees nothing by itself: their pages stay in the data file, and their content in the log and
+//! in the snapshot. So the file is compacted, and a new snapshot replaces the old one and the log where it is
+//! smaller than both.
 
 use crate::storage::db::{DbError, blocking};
 use crate::storage::reclaim::ContentSizes;

@@ -1,8 +1,9 @@
 //! Syncs the commit index of an idle log.
 //!
-//! Applied rows are not synced. After a crash, a member applies its log again up to the stored commit index, and
-//! serves the result even without a quorum. Each append stores that index, so only the last entries before a pause
-//! need a sync of their own. Without it, the first member back from a power cut would undo them.
+//! Applied rows are not synced. After a crash, a member applies its log again up to the stored commit index,
+//! and serves the result even without a quorum. Each append stores that index, so only the last entries
+//! before a pause need a sync of their own. Without it, the first member back from a power cut would undo
+//! them.
 
 use crate::store::StoreInner;
 use crate::types::LogId;

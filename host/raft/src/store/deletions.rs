@@ -24,7 +24,8 @@ pub struct Deletions {
 pub type DeletionFilter = Box<dyn Fn(&ConfigKey, &HistoryRecord) -> bool + Send>;
 
 impl Store {
-    /// Returns the last deletion of each configuration, in `namespace` or in all, and keeps the newest `limit`.
+    /// Returns the last deletion of each configuration, in `namespace` or in all, and keeps
+    /// the newest `limit`.
     ///
     /// The records of later changes may be appended ones, which are not read, so `filter` must reject the
     /// configurations that exist. Reads about one record per configuration.

@@ -7,10 +7,12 @@ use muster_core::persist::Command;
 use muster_core::persist::outcome::CommandOutcome;
 
 impl Store {
-    /// Writes `command` like [`Store::propose`], and converts the reply to `O`, the result type of the command.
+    /// Writes `command` like [`Store::propose`], and converts the reply to `O`, the result type
+    /// of the command.
     ///
     /// # Errors
-    /// Those of [`Store::propose`], and [`ProposeError::UnexpectedReply`] if the reply is not a variant of `O`.
+    /// Those of [`Store::propose`], and [`ProposeError::UnexpectedReply`] if the reply is not a
+    /// variant of `O`.
     pub fn execute<O: CommandOutcome>(&self, command: Command) -> BoxFuture<'_, Result<O, ProposeError>> {
         let proposal = self.propose(command);
         Box::pin(async move {

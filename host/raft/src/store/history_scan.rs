@@ -9,7 +9,8 @@ use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowChange, RowKey};
 
 impl Store {
-    /// Folds the numbered history records of all configurations into `state`, in no order and without reading contents.
+    /// Folds the numbered history records of all configurations into `state`, in no order and
+    /// without reading contents.
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.

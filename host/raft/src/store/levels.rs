@@ -24,9 +24,9 @@ impl Store {
 
 /// Returns why a command of `level` must wait, given the level that each other voter has last `claimed`.
 ///
-/// This release sends no entries to a member that is older than the previous release, so such a member matters only
-/// while one of the previous release could pass them on. Otherwise a stopped cluster could not be started with this
-/// release unless every member is up.
+/// This release sends no entries to a member that is older than the previous release, so such a member
+/// matters only while one of the previous release could pass them on. Otherwise a stopped cluster could not
+/// be started with this release unless every member is up.
 fn find_obstacle(level: u32, claimed: &[(u64, Option<u32>)]) -> Option<String> {
     let is_relayed = claimed.iter().any(|(_, claimed)| *claimed == Some(MIN_COMMAND_LEVEL));
     let (member, claimed) = claimed.iter().find(|(_, claimed)| *claimed < Some(level))?;

@@ -1,7 +1,7 @@
 //! Decides whether this member's rows may be served.
 //!
-//! Lagging rows may be served, as on any follower. Partly loaded rows may not, because missing rows would look
-//! deleted.
+//! Lagging rows may be served, as on any follower.
+//! Partly loaded rows may not, because missing rows would look deleted.
 
 use crate::error::StoreFailure;
 use crate::membership::identity::IdentityRejection;

@@ -1,7 +1,8 @@
 //! Serialises membership changes and completes interrupted ones.
 //!
 //! Replacing a voter takes two log entries. Between them the group is in joint consensus and needs a quorum
-//! of both the old and the new voters. openraft leaves it there if the caller is cancelled or the leader dies.
+//! of both the old and the new voters. openraft leaves it there if the caller is cancelled or
+//! the leader dies.
 
 use crate::consensus::engine::RaftEngine;
 use crate::error::MembershipError;
@@ -23,7 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
-/// The exclusive right to change the membership. While it is held, [`Store::status`] lists the current members.
+/// The exclusive right to change the membership.
+/// While it is held, [`Store::status`] lists the current members.
 pub(super) struct MembershipLock<'a> {
     engine: Arc<RaftEngine>,
     _guard: MutexGuard<'a, ()>,
@@ -67,7 +69,8 @@ impl<'a> MembershipLock<'a> {
             .unwrap_or(Err(MembershipError::Timeout { after: CHANGE_TIMEOUT }))
     }
 
-    /// Waits until the metrics, which lag, show the latest membership as applied, or this node as not leading.
+    /// Waits until the metrics, which lag, show the latest membership as applied, or this node
+    /// as not leading.
     async fn wait_until_applied(&self) -> Result<Metrics, MembershipError> {
         let fatal = |error: Fatal| membership_error(RaftError::Fatal(error));
         let latest = |state: &State| *state.membership_state.effective().log_id();

@@ -23,7 +23,8 @@ use tokio::time::Instant;
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for the leader to confirm its leadership.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time for a replaced leader to respond. One that handed over still knows the outcome; a frozen one never tells.
+/// Time for a replaced leader to respond.
+/// One that handed over still knows the outcome; a frozen one never tells.
 const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -1,7 +1,7 @@
 //! Exchanges progress with the other members, which is an input of [`muster_core::cluster::fitness`].
 //!
-//! Every member exchanges its progress with every other, outside Raft. Both the request and the response carry
-//! it, so a member learns that it is behind over any link that works in either direction.
+//! Every member exchanges its progress with every other, outside Raft. Both the request and the response
+//! carry it, so a member learns that it is behind over any link that works in either direction.
 
 use crate::consensus::network::{RaftRequest, RaftResponse};
 use crate::consensus::peer_progress::ProgressReport;
@@ -58,8 +58,8 @@ impl Store {
         self.fitness().lag() == Lag::Withdrawn
     }
 
-    /// Returns the highest index that another member has applied, and the best of the rest that members have reported
-    /// since the last call.
+    /// Returns the highest index that another member has applied, and the best of the rest that members have
+    /// reported since the last call.
     pub fn take_peer_progress(&self) -> ProgressReport {
         self.0.context.node_state.peer_progress().take()
     }

@@ -126,7 +126,10 @@ async fn try_open(inner: &Arc<StoreInner>) -> Result<(), OpenError> {
 
 fn is_full(error: &OpenError) -> bool {
     use ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
-    matches!(error, OpenError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge))
+    matches!(
+        error,
+        OpenError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge)
+    )
 }
 
 /// Checks disk space, log size and join state until shutdown.

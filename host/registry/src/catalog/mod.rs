@@ -17,7 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum number of items that a serving thread scans or encodes for one request: a few milliseconds of work.
+/// Maximum number of items that a serving thread scans or encodes for one request: a few
+/// milliseconds of work.
 pub(crate) const MAX_INLINE_ITEMS: usize = 2_000;
 /// Timeout for a search. A short regular expression can still be slow to match.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +28,8 @@ const MAX_SLOT_WAIT: Duration = Duration::from_secs(30);
 /// No slot became free in time.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "too many searches or long lists of services are in progress; finish reading earlier ones, or try again later"
+    "too many searches or long lists of services are in progress; finish reading earlier ones, or try \
+     again later"
 )]
 pub(crate) struct SlotsBusy;
 

@@ -2,7 +2,8 @@
 
 use regex::{Regex, RegexBuilder};
 
-/// Maximum length of a pattern: the longest service name with every character escaped. Parsing takes up to 8 kB per byte.
+/// Maximum length of a pattern: the longest service name with every character escaped.
+/// Parsing takes up to 8 kB per byte.
 const MAX_PATTERN_BYTES: usize = 1_024;
 /// Maximum size of a compiled pattern, and of its cache. One Unicode class such as `\w` takes about 50 kB.
 const MAX_COMPILED_BYTES: usize = 2 << 20;

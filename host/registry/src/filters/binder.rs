@@ -39,7 +39,8 @@ pub(crate) enum BindError {
     },
     /// Another filter is bound to the same scope.
     #[error(
-        "{plugin} is already bound to this scope; run `muster plugin unbind {plugin}` with the same scope first"
+        "{plugin} is already bound to this scope; run `muster plugin unbind {plugin}` with the same \
+         scope first"
     )]
     ScopeTaken {
         /// That filter.
@@ -87,7 +88,11 @@ impl FilterBinder {
             match bound {
                 Ok(binding) => bindings.push(ActiveBinding { is_cluster_wide: true, ..binding }),
                 Err(error) => {
-                    tracing::warn!(plugin, %error, "failed to apply cluster-wide filter binding on this node");
+                    tracing::warn!(
+                        plugin,
+                        %error,
+                        "failed to apply cluster-wide filter binding on this node"
+                    );
                 }
             }
         }

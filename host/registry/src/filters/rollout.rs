@@ -1,4 +1,5 @@
-//! The part of push filters in rollouts: their live calls, and the calls that this node's subscribers amount to.
+//! The part of push filters in rollouts: their live calls, and the calls that this node's
+//! subscribers amount to.
 
 use super::binding::ActiveBinding;
 use super::subscribers::{ListRecipient, SubscriberInfo};
@@ -53,7 +54,8 @@ impl PushFilters {
     }
 }
 
-/// Adds the attributes that the other version read: the comparison holds only for subscribers that neither tells apart.
+/// Adds the attributes that the other version read: the comparison holds only for subscribers that
+/// neither tells apart.
 fn merge_reads(((selection, mut reads), other): (Selected, Option<Selected>)) -> Selected {
     let SubscriberReads { address, app, agent, labels } = other.map(|(_, reads)| reads).unwrap_or_default();
     for (known, read) in [(&mut reads.address, address), (&mut reads.app, app), (&mut reads.agent, agent)] {
@@ -63,9 +65,9 @@ fn merge_reads(((selection, mut reads), other): (Selected, Option<Selected>)) ->
     (selection, reads)
 }
 
-/// Returns calls of the filter `name` for the subscribers of every service that it applies to. HTTP clients do not
-/// subscribe, so one without labels and one in each labelled network stand for them. Calls that differ from an earlier
-/// one only in the subscriber's address come last.
+/// Returns calls of the filter `name` for the subscribers of every service that it applies to. HTTP clients
+/// do not subscribe, so one without labels and one in each labelled network stand for them. Calls that differ
+/// from an earlier one only in the subscriber's address come last.
 pub async fn current_calls(
     name: &str,
     binder: &FilterBinder,

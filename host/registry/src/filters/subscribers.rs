@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Prefix that SDKs add to the labels that an application configures. Source: Nacos `Constants.APP_CONN_PREFIX`.
+/// Prefix that SDKs add to the labels that an application configures.
+/// Source: Nacos `Constants.APP_CONN_PREFIX`.
 const APP_LABEL_PREFIX: &str = "app_";
 /// Labels that SDKs set by themselves.
 const SDK_LABELS: [&str; 2] = ["AppName", "tls.enable"];
@@ -87,8 +88,8 @@ impl PushFilters {
         self.0.networks.load_full()
     }
 
-    /// Collects the attributes that filters may read. A label that an operator gave to the client's network overrides
-    /// the client's own.
+    /// Collects the attributes that filters may read.
+    /// A label that an operator gave to the client's network overrides the client's own.
     pub(super) fn recipient(&self, clusters: &str, client: &SubscriberInfo<'_>) -> ListRecipient {
         let mut labels = client.connection_labels();
         labels.extend(self.network(client.ip).into_iter().flat_map(|network| network.labels));

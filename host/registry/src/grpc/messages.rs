@@ -6,7 +6,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 
-/// Declares a request about one service. `#[serde(flatten)]` would copy all unknown fields into a tree of 16 times their size.
+/// Declares a request about one service.
+/// `#[serde(flatten)]` would copy all unknown fields into a tree of 16 times their size.
 macro_rules! service_request {
     ($(#[$attribute:meta])* struct $name:ident { $($fields:tt)* }) => {
         $(#[$attribute])*

@@ -259,7 +259,13 @@ async fn service_publishers(call: &Call<'_>) -> HttpResult {
 }
 
 async fn service_subscribers(call: &Call<'_>) -> HttpResult {
-    let view = |subscription: &std::sync::Arc<Subscription>| json!({ "clientId": subscription.client.to_string(), "ip": subscription.ip, "port": subscription.port });
+    let view = |subscription: &std::sync::Arc<Subscription>| {
+        json!({
+            "clientId": subscription.client.to_string(),
+            "ip": subscription.ip,
+            "port": subscription.port,
+        })
+    };
     list_response(client::subscribers(call).await?, view)
 }
 

@@ -162,7 +162,8 @@ impl ListFile {
         Ok(file)
     }
 
-    /// Writes the list of a service. If it has none to store, or that does not fit, an empty one replaces its last line.
+    /// Writes the list of a service.
+    /// If it has none to store, or that does not fit, an empty one replaces its last line.
     fn write_list(
         &mut self,
         out: &mut impl Write,
@@ -192,7 +193,8 @@ impl ListFile {
     fn warn_full(&mut self, service: &ServiceKey) {
         if !self.warned_full {
             self.warned_full = true;
-            tracing::warn!(limit = MAX_LIVE_BYTES, %service, "last-known instances exceed the size limit; some lists will be empty after a restart");
+            tracing::warn!(limit = MAX_LIVE_BYTES, %service, "last-known instances exceed the size limit; \
+                some lists will be empty after a restart");
         }
     }
 }

@@ -33,8 +33,8 @@ const RESTORE_BATCH: usize = 256;
 /// The interval at which a starting member checks whether it has the last-known instances of the others.
 const BORROW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer ones of
-/// other members, and stores the published lists from then on.
+/// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer
+/// ones of other members, and stores the published lists from then on.
 ///
 /// Call this after the initial load: until then the file is neither read nor written.
 ///
@@ -161,7 +161,8 @@ impl ListWriter {
             Err(error) => {
                 if !self.failing {
                     let file = self.file.path().display();
-                    tracing::warn!(%file, %error, "failed to store last-known instances; a restart now would serve outdated or empty lists");
+                    tracing::warn!(%file, %error, "failed to store last-known instances; a restart now would \
+                        serve outdated or empty lists");
                 }
                 self.failing = true;
             }

@@ -162,8 +162,9 @@ impl NamingHandle {
         &self.ignored_deregistrations
     }
 
-    /// Reports a deregistration from `client` if the listed instance is not of the kind that it names. The request still
-    /// succeeds, as in Nacos: Spring Cloud Alibaba deregisters every instance as an ephemeral one.
+    /// Reports a deregistration from `client` if the listed instance is not of the kind that it names. The
+    /// request still succeeds, as in Nacos: Spring Cloud Alibaba deregisters every instance as an ephemeral
+    /// one.
     pub(crate) fn report_wrong_kind(
         &self,
         client: &str,
@@ -286,8 +287,8 @@ impl NamingHandle {
         self.propose(Command::RegisterInstance { service, instance: prepared }).await
     }
 
-    /// Stores the persistent `instance` for an import, or removes the one at `address`. Replies `Exists`, and changes
-    /// nothing, if a client has registered it.
+    /// Stores the persistent `instance` for an import, or removes the one at `address`.
+    /// Replies `Exists`, and changes nothing, if a client has registered it.
     pub(crate) async fn import_instance(
         &self,
         service: ServiceKey,
@@ -605,8 +606,8 @@ impl NamingHandle {
         self.deliver(move |naming, now| naming.complete_probe(now, id, report)).await
     }
 
-    /// Like [`Self::step`], but waits for as long as the loop is overloaded. The naming state holds a slot until it gets the
-    /// result of a probe or request, so none may be lost.
+    /// Like [`Self::step`], but waits for as long as the loop is overloaded.
+    /// The naming state holds a slot until it gets the result of a probe or request, so none may be lost.
     pub(crate) async fn deliver(
         &self,
         work: impl FnOnce(&mut Naming, Millis) + Send + 'static,

@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
 use std::sync::{Arc, OnceLock};
 
-/// Maximum number of changed services that wait to be stored, as they do while the disk hangs. Beyond it, all count as changed.
+/// Maximum number of changed services that wait to be stored, as they do while the disk hangs.
+/// Beyond it, all count as changed.
 const MAX_UNSAVED: usize = 250_000;
 
 /// All services of this node.

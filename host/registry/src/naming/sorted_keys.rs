@@ -7,7 +7,8 @@ use std::sync::Arc;
 /// A chunk with more keys is split. Short chunks are not merged; they are removed when they are empty.
 const MAX_CHUNK_KEYS: usize = 512;
 
-/// Sorted keys in copy-on-write chunks. A change copies at most one chunk, and only while a reader has a clone.
+/// Sorted keys in copy-on-write chunks.
+/// A change copies at most one chunk, and only while a reader has a clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SortedKeys {
     /// No chunk is empty.

@@ -1,7 +1,7 @@
 //! Finds out when a probe only waits for its target, so that another may start.
 //!
-//! The timer runs in the probe's own task. On overloaded threads it is as late as the probes are, so new probes start no
-//! faster than the threads can serve them, and none times out because of the others.
+//! The timer runs in the probe's own task. On overloaded threads it is as late as the probes are, so new
+//! probes start no faster than the threads can serve them, and none times out because of the others.
 
 use futures_util::future::BoxFuture;
 use muster_wasm::PluginHost;

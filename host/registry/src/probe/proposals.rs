@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// Maximum number of durable writes in flight. Clients' writes wait behind these, while the proposals that wait here
-/// can be merged.
+/// Maximum number of durable writes in flight.
+/// Clients' writes wait behind these, while the proposals that wait here can be merged.
 const MAX_CONCURRENT_WRITES: usize = 16;
 /// Minimum time between two batches. In an outage, thousands of transitions would otherwise be a write each.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);

@@ -48,8 +48,8 @@ impl ObservedProbe {
         version.check(&self.job.target, self.job.timeout, &self.job.state).await
     }
 
-    /// Returns the result that counts. Sends the active version's result to [`Self::observe`], with the previous
-    /// version's if that took over.
+    /// Returns the result that counts.
+    /// Sends the active version's result to [`Self::observe`], with the previous version's if that took over.
     async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<CheckAttempt>)>) -> CheckAttempt {
         let active = self.call(&self.active).await;
         let fallback = match (&self.trial, &active) {
@@ -107,13 +107,14 @@ impl ObservedProbe {
         Some(TrialCall { result, elapsed: *elapsed })
     }
 
-    /// Probes the target again to confirm an anomaly, and while the stage is behind schedule, so that a service with
-    /// few instances takes no longer than a large one. These results do not affect health.
+    /// Probes the target again to confirm an anomaly, and while the stage is behind schedule, so that a
+    /// service with few instances takes no longer than a large one. These results do not affect health.
     async fn repeat(&self, trial: &Trial, mut finding: Finding) {
         let Some(_permit) = trial.state.repetition_permit() else { return };
         for round in 0..MAX_EXTRA_COMPARISONS {
             let (active, other) = match finding {
-                // In turn and in changing order, so that a target that alternates cannot always favour one version.
+                // In turn and in changing order, so that a target that alternates cannot always
+                // favour one version.
                 Finding::Unconfirmed if round % 2 == 0 => {
                     (self.call(&self.active).await, self.call(&trial.other).await)
                 }
@@ -145,8 +146,8 @@ impl ObservedProbe {
     }
 }
 
-/// Returns the result of a call. The timeout of a third-party endpoint is no malfunction, and is compared as the
-/// inconclusive verdict that it amounts to.
+/// Returns the result of a call. The timeout of a third-party endpoint is no malfunction, and is compared as
+/// the inconclusive verdict that it amounts to.
 fn comparable_verdict(attempt: &CheckAttempt) -> Option<Result<Cow<'_, Verdict>, &PluginError>> {
     let CheckAttempt::Called(result, ..) = attempt else { return None };
     Some(match result {

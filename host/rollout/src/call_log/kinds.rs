@@ -126,7 +126,8 @@ impl CallLog {
     }
 }
 
-/// Identifies a loaded version. Another may give the kept input a different result, so its calls replace the kept ones.
+/// Identifies a loaded version.
+/// Another may give the kept input a different result, so its calls replace the kept ones.
 fn revision(version: &Descriptor) -> usize {
     std::ptr::from_ref(version).addr()
 }

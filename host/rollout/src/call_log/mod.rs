@@ -1,5 +1,5 @@
-//! The real calls of a plugin that a node keeps: one for each kind of result. A candidate is compared on them, so that
-//! it meets real failures and refusals even while there are none.
+//! The real calls of a plugin that a node keeps: one for each kind of result.
+//! A candidate is compared on them, so that it meets real failures and refusals even while there are none.
 
 mod kinds;
 
@@ -65,8 +65,8 @@ pub struct CallLog {
 }
 
 impl CallLog {
-    /// Returns a claim if this kind of result has no call yet, or one of another `revision`. Of the errors, only a fault
-    /// that the plugin reports is a result.
+    /// Returns a claim if this kind of result has no call yet, or one of another `revision`.
+    /// Of the errors, only a fault that the plugin reports is a result.
     fn claim(
         &self,
         result: Result<(Outcome, &str), &PluginError>,

@@ -1,5 +1,5 @@
-//! Keeps the real calls of plugins across restarts, in `calls.json` in the plugin store. A lost or unreadable file is
-//! ignored.
+//! Keeps the real calls of plugins across restarts, in `calls.json` in the plugin store.
+//! A lost or unreadable file is ignored.
 
 use super::RolloutTask;
 use crate::call_input::CallInput;
@@ -15,13 +15,18 @@ const CALLS_FILE: &str = "calls.json";
 type StoredCalls = Vec<(String, String, Vec<Arc<KeptCall>>)>;
 
 impl RolloutTask {
-    /// Starts keeping the calls of every plugin that is likely to get a new version, beginning with the stored ones.
+    /// Starts keeping the calls of every plugin that is likely to get a new version, beginning with
+    /// the stored ones.
     pub(super) async fn restore_calls(&self) {
         let path = self.history_directory.join(CALLS_FILE);
         let read = move || Ok::<_, io::Error>(serde_json::from_slice::<StoredCalls>(&fs::read(path)?)?);
         let read = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));
         if let Some(error) = read.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
-            tracing::warn!(file = CALLS_FILE, %error, "failed to read the real calls of plugins; discarding them");
+            tracing::warn!(
+                file = CALLS_FILE,
+                %error,
+                "failed to read the real calls of plugins; discarding them"
+            );
         }
         let trials = &self.shared.0.trials;
         let installed =
@@ -36,10 +41,16 @@ impl RolloutTask {
         }
     }
 
-    /// Forgets the contents of configurations that have become secrets, and writes the calls if they have changed.
+    /// Forgets the contents of configurations that have become secrets, and writes the calls if
+    /// they have changed.
     pub(super) async fn save_calls(&self) {
         let logs = self.shared.0.trials.logs.load_full();
-        let is_secret = |input: &CallInput| matches!(input, CallInput::Validator(input) if self.context.configs.is_secret(&input.key));
+        let is_secret = |input: &CallInput| {
+            matches!(
+                input,
+                CallInput::Validator(input) if self.context.configs.is_secret(&input.key)
+            )
+        };
         if logs.iter().filter(|(_, log)| log.sweep(is_secret)).count() == 0 {
             return;
         }

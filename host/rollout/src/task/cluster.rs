@@ -134,7 +134,8 @@ impl RolloutTask {
             // The caller may have gone.
             (Some(reply), result) => drop(reply.send(result.map_err(RolloutError::from))),
             (None, Err(error)) if matches!(action, PluginOp::SetDisabled { .. }) => {
-                tracing::error!(plugin = identity.1, %error, "failed to release the new version from quarantine; run `muster plugin quarantine NAME --release`");
+                tracing::error!(plugin = identity.1, %error, "failed to release the new version from \
+                    quarantine; run `muster plugin quarantine NAME --release`");
             }
             // It is proposed again if it still applies.
             (None, Err(error)) => tracing::debug!(plugin = identity.1, %error, "rollout proposal failed"),
@@ -284,7 +285,8 @@ impl RolloutTask {
         self.advance(identity).await;
     }
 
-    /// Returns the serial of a version that became active without this member, if its differences would still pause it.
+    /// Returns the serial of a version that became active without this member, if its differences would
+    /// still pause it.
     pub(crate) fn unreviewed(&self, identity: &PluginIdentity, scope: RolloutScope) -> Option<u64> {
         let (RolloutScope::CatchUp(serial), row) = (scope, self.context.desired.get(identity)?) else {
             return None;

@@ -59,9 +59,10 @@ pub struct RolloutContext {
 }
 
 impl RolloutContext {
-    /// Compiles the health checks that stored services use, so that their first probes do not wait. With second
-    /// opinions it compiles all: a member that is asked for one may never have run the check, and must answer at once.
-    /// The interpreter alone takes longer than the rest together, so it always waits for a use.
+    /// Compiles the health checks that stored services use, so that their first probes do not wait. With
+    /// second opinions it compiles all: a member that is asked for one may never have run the check, and must
+    /// answer at once. The interpreter alone takes longer than the rest together, so it always waits for a
+    /// use.
     pub async fn compile_checks(&self, settings: &Settings) {
         let mut names = crate::validation::checks_in_use(&*self.registry);
         if settings.health.uses_second_opinions {
@@ -133,9 +134,8 @@ impl RolloutHandle {
             loop {
                 let host = task.context.plugins.clone();
                 let secrets = task.context.secrets.clone();
-                steps.extend(
-                    task.pending_steps.drain(..).map(|step| step.run(host.clone(), secrets.clone(), &*registry)),
-                );
+                let pending_steps = task.pending_steps.drain(..);
+                steps.extend(pending_steps.map(|step| step.run(host.clone(), secrets.clone(), &*registry)));
                 finished_proposals.extend(
                     task.proposals
                         .drain(..)
@@ -145,7 +145,7 @@ impl RolloutHandle {
                 let needs_observation = task.needs_observation();
                 tokio::select! {
                     Some(finished) = steps.next() => task.finish_step(finished).await,
-                    Some(finished_proposals) = finished_proposals.next() => task.finish_proposal(finished_proposals).await,
+                    Some(finished) = finished_proposals.next() => task.finish_proposal(finished).await,
                     Some(command) = commands.recv() => task.handle_command(command).await,
                     () = desired.changed() => task.reconcile_all().await,
                     _ = observations.tick(), if needs_observation => task.observe().await,
@@ -185,8 +185,8 @@ pub(crate) struct RolloutTask {
     pub(crate) installers: VecDeque<(PluginDigests, AuditActor)>,
     pub(crate) history_directory: PathBuf,
     serial: u64,
-    /// Whether the replicated rows may still be older than the installed versions. After a crash, the last entries of the
-    /// log are applied again only once a leader has confirmed them.
+    /// Whether the replicated rows may still be older than the installed versions.
+    /// After a crash, the last entries of the log are applied again only once a leader has confirmed them.
     pub(crate) is_replaying: bool,
     logged_at_start: Option<u64>,
 }
@@ -222,7 +222,11 @@ impl RolloutTask {
             match self.store.package(&digests) {
                 Ok(package) => self.begin_local(identity, package),
                 Err(error) => {
-                    tracing::error!(plugin = identity.1, %error, "failed to read the candidate version; install it again");
+                    tracing::error!(
+                        plugin = identity.1,
+                        %error,
+                        "failed to read the candidate version; install it again"
+                    );
                     self.store.entry(&identity, entry.origin).candidate = None;
                     self.save().await;
                 }

@@ -109,7 +109,8 @@ impl RolloutTask {
         };
         let next = match result {
             Err(message) => {
-                // A failed validation counts for all members, as it would have before. Other failures are this member's.
+                // A failed validation counts for all members, as it would have before.
+                // Other failures are this member's.
                 let failing = unreviewed.filter(|_| candidate.rollout.stage() == RolloutStage::Compiled);
                 candidate.scope = failing.map_or(candidate.scope, RolloutScope::Cluster);
                 Err(message)

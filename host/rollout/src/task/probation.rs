@@ -44,7 +44,8 @@ impl RolloutTask {
         self.watch_members(identity);
     }
 
-    /// Asks the other members whether the version has passed its probation there. This node may have no call for it.
+    /// Asks the other members whether the version has passed its probation there.
+    /// This node may have no call for it.
     pub(super) fn watch_members(&mut self, identity: &PluginIdentity) {
         let digests = self.candidate(identity).map(|candidate| candidate.digests.clone());
         if let Some((links, digests)) = self.context.links.clone().zip(digests) {

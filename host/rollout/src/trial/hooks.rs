@@ -1,4 +1,5 @@
-//! The probation of an event hook. Only one version may send a batch, so they are compared in a simulation first.
+//! The probation of an event hook.
+//! Only one version may send a batch, so they are compared in a simulation first.
 
 use super::{VersionTrial, call_failure};
 use crate::call_result::{CallResult, Origin};
@@ -7,9 +8,9 @@ use muster_core::rollout::{CallEffect, CallFailure, ObservedCall, fingerprint};
 use muster_wasm::{Delivery, HookCall, PluginError, SimulatedReceiver};
 
 impl VersionTrial {
-    /// Delivers a batch of the hook `name`. The previous version takes over if the one in probation fails, has the
-    /// batch rejected, or would send other requests without an operator's consent. `calls` are for the previous
-    /// version and for the new one.
+    /// Delivers a batch of the hook `name`. The previous version takes over if the one in probation fails,
+    /// has the batch rejected, or would send other requests without an operator's consent. `calls` are for
+    /// the previous version and for the new one.
     ///
     /// # Errors
     /// Returns [`PluginError`] if neither version has a result.

@@ -1,5 +1,5 @@
-//! Trials compare a candidate with the version that it replaces, on real calls. Every call finds its trial without
-//! a lock.
+//! Trials compare a candidate with the version that it replaces, on real calls.
+//! Every call finds its trial without a lock.
 
 mod hooks;
 mod probation;

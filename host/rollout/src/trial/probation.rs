@@ -1,4 +1,5 @@
-//! The probation of a filter, lookup or validator: its results are used only where the previous version confirms them.
+//! The probation of a filter, lookup or validator: its results are used only where the previous version
+//! confirms them.
 
 use super::{TrialCall, VersionTrial};
 use crate::call_result::{CallResult, Origin};
@@ -24,9 +25,9 @@ impl<T> Attempt<T> {
 }
 
 impl VersionTrial {
-    /// Calls the version in probation. The previous one takes over if that fails, or differs without an operator's
-    /// consent. `is_fixed`: whether nothing outside the plugin can change between two calls. Returns the result to use,
-    /// and the other version's if it was compared.
+    /// Calls the version in probation. The previous one takes over if that fails, or differs without an
+    /// operator's consent. `is_fixed`: whether nothing outside the plugin can change between two calls.
+    /// Returns the result to use, and the other version's if it was compared.
     ///
     /// # Errors
     /// Returns the error of the version in probation if the previous one has no result either.

@@ -9,8 +9,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
 const MAX_SHADOW_CALLS: usize = 64;
-/// Of these, the number that sampling leaves to targets that still need a comparison. Probes are due in the same
-/// order every time, so samples would otherwise crowd out the end of a burst forever.
+/// Of these, the number that sampling leaves to targets that still need a comparison. Probes are due in the
+/// same order every time, so samples would otherwise crowd out the end of a burst forever.
 const RESERVED_SHADOW_CALLS: usize = MAX_SHADOW_CALLS / 2;
 /// Maximum number of targets that get extra probes at the same time.
 const MAX_REPEATED_TARGETS: usize = 4;
@@ -32,7 +32,8 @@ impl ProbeSampler {
         }
     }
 
-    /// Samples the shadow share evenly. Steps of the golden ratio have no period, so no target is always skipped.
+    /// Samples the shadow share evenly.
+    /// Steps of the golden ratio have no period, so no target is always skipped.
     fn should_sample(&self) -> bool {
         let position = self.probes.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         position / (u64::MAX / 1000 + 1) < self.shadow_share
@@ -41,8 +42,8 @@ impl ProbeSampler {
 }
 
 impl VersionTrial {
-    /// Returns a permit if the inactive version runs alongside the active one in the probe `job`. `has_capacity`:
-    /// whether shadow calls may start.
+    /// Returns a permit if the inactive version runs alongside the active one in the probe `job`.
+    /// `has_capacity`: whether shadow calls may start.
     pub fn shadow_permit(
         &self,
         job: &ProbeJob,
@@ -63,8 +64,8 @@ impl VersionTrial {
         self.probes.repetitions.try_acquire().ok()
     }
 
-    /// Returns whether the stage needs an extra probe, which the caller then makes. A target on which the versions do
-    /// not agree gets one only once the differences are accepted.
+    /// Returns whether the stage needs an extra probe, which the caller then makes.
+    /// A target on which the versions do not agree gets one only once the differences are accepted.
     pub fn claim_missing_run(&self, has_agreed: bool) -> bool {
         (has_agreed || self.is_accepted())
             && self

@@ -60,7 +60,8 @@ fn local_health(call: &HttpCall<'_, CoreApi>) -> Option<HttpResult> {
     call.params.raw("current").is_none().then(|| health(call.app.status.readiness_error().is_none()))
 }
 
-/// With `current=true`, a ready member is up only if it has every write that was acknowledged before the request.
+/// With `current=true`, a ready member is up only if it has every write that was acknowledged
+/// before the request.
 async fn confirmed_health(call: &HttpCall<'_, CoreApi>) -> HttpResult {
     let must_be_current = call.params.flag("current", call.bool_syntax())?.unwrap_or(false);
     let is_ready = call.app.status.readiness_error().is_none();

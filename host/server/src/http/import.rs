@@ -63,7 +63,13 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
     }
     let written = results.iter().filter(|result| !dry_run && result.status.is_written(overwrite)).count();
     if written > 0 {
-        tracing::info!(target: "muster::audit", by = call.principal.name(), from = call.client(), written, "imported");
+        tracing::info!(
+            target: "muster::audit",
+            by = call.principal.name(),
+            from = call.client(),
+            written,
+            "imported"
+        );
     }
     let mut response = respond::<ImportBatch>(&BatchResults { results, planned })?;
     // The writes have made their own audit entries.

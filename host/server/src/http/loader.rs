@@ -230,7 +230,10 @@ async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let v2_detail = |MemberConnections { address, sdk_con_count, con_count, load, cpu }| {
         let sdk = sdk_con_count.to_string();
         let total = con_count.to_string();
-        json!({ "address": address, "metric": { "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu } })
+        json!({
+            "address": address,
+            "metric": { "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu },
+        })
     };
     let mut v2 = json!(totals);
     v2["threshold"] = threshold.into();

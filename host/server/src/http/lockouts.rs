@@ -1,5 +1,5 @@
-//! Hides the locked-out clients in a status from callers who may read it only because clients need no login. Their user
-//! names would tell a password guesser what to try.
+//! Hides the locked-out clients in a status from callers who may read it only because clients need no login.
+//! Their user names would tell a password guesser what to try.
 
 use http::HeaderValue;
 use muster_api::headers::REDACTED_HEADER;

@@ -95,7 +95,10 @@ impl OpenedNode {
         let data_dir = DataDir::open(&settings.node.data_dir)?;
         let is_new = data_dir.is_new();
         if is_new {
-            tracing::info!(data_dir = %settings.node.data_dir.display(), "no durable data found; starting empty");
+            tracing::info!(
+                data_dir = %settings.node.data_dir.display(),
+                "no durable data found; starting empty"
+            );
         }
         let ready = ReadyFile::new(data_dir.file("muster.ready"))?;
         let secrets = SecretStore::load(&settings.secrets)?.with_grants(settings.plugins.granted_secrets());
@@ -296,7 +299,13 @@ impl OpenedNode {
         }
         let line = ready::line(http, udp, grpc_address, dns_address);
         ready.write(&line)?;
-        tracing::info!(%http, %udp, grpc = grpc_address.map(tracing::field::display), after = ?started_at.elapsed(), "ready");
+        tracing::info!(
+            %http,
+            %udp,
+            grpc = grpc_address.map(tracing::field::display),
+            after = ?started_at.elapsed(),
+            "ready"
+        );
         if settings.http.console {
             tracing::info!("the console is at {}", ready::console_url(settings, http, &context.host));
         }

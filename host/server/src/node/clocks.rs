@@ -47,7 +47,10 @@ pub(super) fn start_ticking(tasks: &Tasks, clock: Clock) {
                     "this node was stalled; the time does not count towards client timeouts"
                 );
             } else if reported_stall != previous_stall {
-                tracing::warn!("this node is overloaded; the instances of connections that end now stay listed for the reconnect grace");
+                tracing::warn!(
+                    "this node is overloaded; the instances of connections that end now stay \
+                                listed for the reconnect grace"
+                );
             }
         }
         Ok(())

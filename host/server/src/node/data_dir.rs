@@ -121,7 +121,8 @@ fn create(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Restricts the directory and the `muster.*` files in it to their owner. Earlier releases left their modes to the umask.
+/// Restricts the directory and the `muster.*` files in it to their owner.
+/// Earlier releases left their modes to the umask.
 fn make_private(directory: &Path) {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let files = entries.filter(|entry| {
@@ -135,7 +136,8 @@ fn make_private(directory: &Path) {
             Err(error) => tracing::warn!(
                 path = %path.display(),
                 %error,
-                "other users of this machine have access to the data; restrict it with `chmod go=`, or choose another node.data-dir"
+                "other users of this machine have access to the data; restrict it with `chmod go=`, or \
+                 choose another node.data-dir"
             ),
         }
     }

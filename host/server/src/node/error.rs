@@ -81,7 +81,11 @@ pub enum StartError {
     #[error(transparent)]
     Provider(#[from] muster_access::providers::InvalidProvider),
     /// A rate limit names an unknown API.
-    #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .suggestion.as_ref().map_or_else(String::new, |suggestion| format!("; did you mean {suggestion:?}?")))]
+    #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` \
+             lists them", .suggestion.as_ref().map_or_else(
+                 String::new,
+                 |suggestion| format!("; did you mean {suggestion:?}?")
+             ))]
     UnknownApi {
         /// The configured name.
         api: String,

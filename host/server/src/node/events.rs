@@ -17,11 +17,13 @@ use std::time::Duration;
 
 /// Name of the file with the events that were not delivered before a stop.
 const SAVED_EVENTS: &str = "undelivered-events.jsonl";
-/// Time that a stopping node spends on its hooks: at most this, and at most this share of the shutdown timeout.
+/// Time that a stopping node spends on its hooks: at most this, and at most this share of
+/// the shutdown timeout.
 const MAX_STOP_TIMEOUT: Duration = Duration::from_secs(4);
 const STOP_SHARE: f64 = 0.5;
 
-/// Validates the hooks and starts their delivery. It stops with the listeners, while the members are still connected.
+/// Validates the hooks and starts their delivery.
+/// It stops with the listeners, while the members are still connected.
 pub(super) async fn start_hooks(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
@@ -43,8 +45,8 @@ pub(super) async fn start_hooks(
     Ok(hooks)
 }
 
-/// Starts deriving events, until the node closes its clients' connections. Undelivered ones are saved once the naming
-/// loop has stopped.
+/// Starts deriving events, until the node closes its clients' connections.
+/// Undelivered ones are saved once the naming loop has stopped.
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
     let store = context.store.clone();
     let sources = Sources {

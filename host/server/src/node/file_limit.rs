@@ -6,8 +6,8 @@ use muster_settings::Settings;
 use rustix::process::{Resource, getrlimit};
 use std::num::NonZeroUsize;
 
-/// Descriptors for the store, listeners, members, hooks and identity providers. An idle member has about 40, and accepts
-/// 64 handshakes of members at a time.
+/// Descriptors for the store, listeners, members, hooks and identity providers.
+/// An idle member has about 40, and accepts 64 handshakes of members at a time.
 const OWN_FILES: usize = 256;
 /// Concurrent health checks that do not give way to clients, unless the operator sets a number.
 const RESERVED_CHECKS: usize = 2_560;
@@ -24,13 +24,14 @@ impl FileLimit {
         Self(limit.unwrap_or(usize::MAX))
     }
 
-    /// Returns the number of HTTP connections beyond `http.max-connections`, which keep liveness checks answered.
+    /// Returns the number of HTTP connections beyond `http.max-connections`, which keep
+    /// liveness checks answered.
     pub(super) fn http_reserve(self) -> usize {
         HttpLimits::default().reserve_connections.min(self.0 / 16)
     }
 
-    /// Returns `settings` with the limits on health checks and connections lowered to fit the descriptors and `memory`.
-    /// Warns if a limit on connections is lowered, or one that the operator has set.
+    /// Returns `settings` with the limits on health checks and connections lowered to fit the descriptors and
+    /// `memory`. Warns if a limit on connections is lowered, or one that the operator has set.
     pub(super) fn fit(self, settings: &Settings, memory: Option<u64>) -> Settings {
         let mut fitted = settings.clone();
         let mut wanted_checks = settings.health.max_in_flight.get();
@@ -66,16 +67,16 @@ impl FileLimit {
                 grpc_connections = settings.grpc.enabled.then_some(fitted.grpc.max_connections),
                 dns_connections = settings.dns.bind.and(Some(fitted.dns.max_connections)),
                 checks_in_flight = fitted.health.max_in_flight,
-                "the limit of open files is too low for max-connections or health.max-in-flight; using lower limits. \
-                 Raise the hard limit (ulimit -Hn, LimitNOFILE), or lower those settings"
+                "the limit of open files is too low for max-connections or health.max-in-flight; using lower \
+                 limits. Raise the hard limit (ulimit -Hn, LimitNOFILE), or lower those settings"
             );
         }
         fitted
     }
 }
 
-/// Lowers `limits`, which together exceed `available`. Each keeps up to an eighth of it, so that a small limit stays as it
-/// is. They share the rest in proportion.
+/// Lowers `limits`, which together exceed `available`.
+/// Each keeps up to an eighth of it, so that a small limit stays as it is. They share the rest in proportion.
 fn share(limits: Vec<&mut NonZeroUsize>, available: u128) {
     let kept = |limit: &NonZeroUsize| (limit.get() as u128).min(available / 8);
     let excess = |limit: &NonZeroUsize| limit.get() as u128 - kept(limit);

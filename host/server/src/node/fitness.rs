@@ -124,8 +124,8 @@ impl FitnessMonitor {
                 Some(format!("{cause}; it has applied the log up to entry {} of {committed}", seen.applied))
             }
             Defect::Refused if seen.data != DataState::Refused => Some(
-                "the other members reject it, because they have another cluster.secret or another Raft group, or \
-                 run too old a release (see `muster status`)"
+                "the other members reject it, because they have another cluster.secret or another Raft \
+                 group, or run too old a release (see `muster status`)"
                     .into(),
             ),
             Defect::MissingKey => {
@@ -143,8 +143,8 @@ impl FitnessMonitor {
         self.binder.sync_bindings().await;
     }
 
-    /// Returns whether ephemeral instances are still being loaded. A node that started without its group loads
-    /// them now. As a step, this also runs after every committed change.
+    /// Returns whether ephemeral instances are still being loaded. A node that started without its group
+    /// loads them now. As a step, this also runs after every committed change.
     async fn is_loading_instances(&self) -> bool {
         let linked = self.links.as_ref().map(MemberLinks::connected).unwrap_or_default();
         let members = self.store.status().members.into_iter().map(|member| NodeId(member.id));

@@ -19,8 +19,8 @@ use muster_rollout::{FETCH_FILE, PLUGIN_VERSIONS, SKIPPED_FILES, VersionsRequest
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-/// Connects to the other members and waits until this node has caught up. A node that gets no complete list of
-/// instances from them, or is standalone, restores its last-known ones.
+/// Connects to the other members and waits until this node has caught up.
+/// A node that gets no complete list of instances from them, or is standalone, restores its last-known ones.
 pub(super) async fn join(
     context: &StartContext<'_>,
     registry: &RunningRegistry,

@@ -1,4 +1,5 @@
-//! Tells the naming state whether a migration is stored, since copied instances outlast a silent source only then.
+//! Tells the naming state whether a migration is stored, since copied instances outlast a silent
+//! source only then.
 
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;

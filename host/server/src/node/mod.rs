@@ -1,7 +1,7 @@
 //! The lifecycle of a node: start, run and graceful shutdown.
 //!
-//! Startup order: data directory, ports, plugins and store, naming loop, cluster, last-known instances, listeners.
-//! Shutdown follows the data: connections, requests, naming loop, pushes, store.
+//! Startup order: data directory, ports, plugins and store, naming loop, cluster, last-known instances,
+//! listeners. Shutdown follows the data: connections, requests, naming loop, pushes, store.
 
 mod assemble;
 mod clocks;

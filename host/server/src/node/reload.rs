@@ -1,7 +1,8 @@
 //! Reloads the settings and certificates of a running node.
 //!
 //! The settings change all or nothing: everything is validated as at a start, and only then applied.
-//! Certificates are read again in either case, so that a mistake elsewhere in the file cannot hold up their renewal.
+//! Certificates are read again in either case, so that a mistake elsewhere in the file cannot hold
+//! up their renewal.
 
 use super::error::StartError;
 use super::{PortsTls, limits, setup, validators};
@@ -61,8 +62,8 @@ struct PreparedSettings {
 }
 
 impl SettingsReloader {
-    /// Reloads the settings and certificates, and reports the result in the log and the node's status. Returns
-    /// the settings that are in use afterwards.
+    /// Reloads the settings and certificates, and reports the result in the log and the node's status.
+    /// Returns the settings that are in use afterwards.
     pub async fn reload(&self) -> Arc<Settings> {
         let mut failure = None;
         if let Err(error) = async { self.apply(self.prepare().await?).await }.await {

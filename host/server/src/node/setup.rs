@@ -94,7 +94,8 @@ pub fn http_tls(settings: &Settings) -> Result<Option<TlsTerminator>, StartError
     port_tls("http.tls", &settings.http.tls, &["h2", "http/1.1"])
 }
 
-/// An expired certificate does not prevent the start: the node may also serve plaintext, or its clock may be wrong.
+/// An expired certificate does not prevent the start: the node may also serve plaintext, or its clock
+/// may be wrong.
 pub(super) fn initial_tls(tls: Option<TlsTerminator>) -> ReloadableTls {
     if let Some(Err(expired)) = tls.as_ref().map(|tls| tls.check_expiry(Clock::system().date())) {
         tracing::warn!("{expired}");
@@ -197,8 +198,8 @@ pub(super) fn backup_secret(settings: &Settings, secrets: &SecretStore) -> Optio
     secret
 }
 
-/// Capabilities announced to clients. An SDK names a missing feature in its error only if the feature is listed as
-/// `false`. Source: Nacos `AbilityKey`.
+/// Capabilities announced to clients. An SDK names a missing feature in its error only if the feature is
+/// listed as `false`. Source: Nacos `AbilityKey`.
 const ABILITIES: &[(&str, bool)] = &[
     ("supportPersistentInstanceByGrpc", true),
     ("fuzzyWatch", true),

@@ -17,8 +17,8 @@ pub struct InvalidValidator {
     reason: String,
 }
 
-/// Compiles the bound plugins, so that no publish waits for that, and has them validate their settings. Returns a
-/// warning for each plugin that is not installed: a new member gets those only once it has joined.
+/// Compiles the bound plugins, so that no publish waits for that, and has them validate their settings.
+/// Returns a warning for each plugin that is not installed: a new member gets those only once it has joined.
 ///
 /// # Errors
 /// Returns the first binding that its plugin does not accept.

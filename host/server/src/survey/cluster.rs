@@ -126,18 +126,21 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
             "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
         }
         ConnectFailure::ForeignGroup(_) => {
-            "if it is of another cluster, take it out of the member list. Otherwise decide which of the two groups to keep; \
-             save the other's data with `muster raft export`, and start its members with empty data directories"
+            "if it is of another cluster, take it out of the member list. Otherwise decide which of the two \
+             groups to keep; save the other's data with `muster raft export`, and start its members with \
+             empty data directories"
         }
         ConnectFailure::OlderRelease => {
             "a stopped node opens the data of any earlier release; see \"Upgrades\" in the manual"
         }
         ConnectFailure::Outdated => {
-            "start it with its newest data directory; if that is lost and the others have a leader, with an empty one"
+            "start it with its newest data directory; if that is lost and the others have a leader, with an \
+             empty one"
         }
         ConnectFailure::Copy => "stop it; to add a member there, start it with an empty data directory",
         ConnectFailure::Removed => {
-            "stop it and take it out of the member list; to add it again, start it with an empty data directory"
+            "stop it and take it out of the member list; to add it again, start it with an empty data \
+             directory"
         }
         ConnectFailure::RefusesThisMember => "ask that member for the state of the cluster",
         ConnectFailure::WrongNode => {
@@ -232,7 +235,8 @@ impl ClusterSurvey {
     pub(crate) fn quorum(&self) -> Quorum {
         let voters = || self.group().iter().filter(|member| member.voter);
         let up = voters().filter(|voter| self.members.iter().any(|member| member.is_up && member.is(voter)));
-        // This member may not list every voter, or reach the leader. A member that can write proves that there is one.
+        // This member may not list every voter, or reach the leader.
+        // A member that can write proves that there is one.
         let has_unlisted = voters().any(|voter| !self.members.iter().any(|member| member.is(voter)));
         let can_write = self.statuses().any(|status| status.writes_possible.failure().is_none());
         let proven = if has_unlisted && can_write { voters().count() / 2 + 1 } else { 0 };

@@ -32,8 +32,8 @@ impl RuleChecker {
                 warnings.push(warning(
                     "rule-without-approvers",
                     format!(
-                        "nobody has the role of the approvers in [[config.approval]] number {position}, so only \
-                         administrators can approve"
+                        "nobody has the role of the approvers in [[config.approval]] number {position}, so \
+                         only administrators can approve"
                     ),
                     "correct `approvers`, or run `muster access role assign ROLE USER`",
                 ));

@@ -1,4 +1,5 @@
-//! Finds the ways to turn on logins in Nacos that Muster does not translate, so that none leaves the node open.
+//! Finds the ways to turn on logins in Nacos that Muster does not translate, so that none leaves
+//! the node open.
 //!
 //! They stop the start instead of being obeyed: Spring's order of precedence is not reproduced here, and a
 //! refusal halts a rolling update before it locks out clients.
@@ -20,8 +21,8 @@ pub(super) const FILES: [&str; 3] = [
     "/home/nacos/init.d/custom.properties",
 ];
 
-/// `is_chosen` tells whether Muster's own settings name `access.clients`. `machine` is `None` outside the image, where
-/// no variable is translated and Nacos's files belong to another program.
+/// `is_chosen` tells whether Muster's own settings name `access.clients`. `machine` is `None` outside the
+/// image, where no variable is translated and Nacos's files belong to another program.
 pub(super) fn check(image: &mut Translation<'_>, machine: Option<&Machine<'_>>, is_chosen: bool) {
     let mut sources = Vec::new();
     for (name, value) in
@@ -62,8 +63,8 @@ pub(super) fn check(image: &mut Translation<'_>, machine: Option<&Machine<'_>>, 
         let consequence = if is_chosen {
             "but the setting access.clients takes precedence"
         } else {
-            "but they are off here. Set MUSTER_ACCESS__CLIENTS=login, or MUSTER_ACCESS__CLIENTS=open to admit \
-             clients without a login"
+            "but they are off here. Set MUSTER_ACCESS__CLIENTS=login, or MUSTER_ACCESS__CLIENTS=open to \
+             admit clients without a login"
         };
         let problem =
             InvalidSetting { location, key: String::new(), message: format!("{finding}, {consequence}") };

@@ -40,7 +40,8 @@ fn lookup(image: &mut Translation<'_>, port: u16, by_name: bool) -> Option<Strin
     }
     let name = match (is_cluster, source) {
         (Some(true), None) => {
-            let fix = "a cluster needs its members: set NACOS_SERVERS=\"HOST:PORT HOST:PORT …\", or MODE=standalone";
+            let fix = "a cluster needs its members: set NACOS_SERVERS=\"HOST:PORT HOST:PORT …\", or \
+                       MODE=standalone";
             image.refuse("MODE", fix);
             return None;
         }

@@ -1,7 +1,8 @@
 //! The container image's defaults, and the environment variables of the Nacos image.
 //!
-//! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set, except
-//! the search for variables that turn on logins. A variable only fills a setting that the file and `MUSTER_SECTION__KEY` leave unset.
+//! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set,
+//! except the search for variables that turn on logins. A variable only fills a setting that the file and
+//! `MUSTER_SECTION__KEY` leave unset.
 
 mod logins;
 mod members;
@@ -156,15 +157,17 @@ impl<'a> Translation<'a> {
         }
     }
 
-    /// Sets the default data directory. Refuses to begin there while the volume is mounted where Nacos had it.
+    /// Sets the default data directory.
+    /// Refuses to begin there while the volume is mounted where Nacos had it.
     fn data_dir(&mut self, machine: &Machine<'_>) {
         if tree::get(self.table, "node.data-dir").is_none() && (machine.exists)(NACOS_DATA_DIR) {
             if (machine.exists)(DATA_FILE) {
                 self.ignore(NACOS_DATA_DIR, &format!("the data is in {DATA_DIR}, which needs a volume"));
             } else {
                 let message = format!(
-                    "{NACOS_DATA_DIR} exists, but the data would be stored in {DATA_DIR} and could be lost with the \
-                     container. Mount a volume at {DATA_DIR} instead, or choose a directory with MUSTER_NODE__DATA_DIR"
+                    "{NACOS_DATA_DIR} exists, but the data would be stored in {DATA_DIR} and could be lost \
+                     with the container. Mount a volume at {DATA_DIR} instead, or choose a directory with \
+                     MUSTER_NODE__DATA_DIR"
                 );
                 self.problems.push(InvalidSetting { location: None, key: String::new(), message });
             }
@@ -203,7 +206,8 @@ impl<'a> Translation<'a> {
                 "needs [access.ldap]: set MUSTER_ACCESS__LDAP__URLS, __BASE, __BIND_DN and __BIND_PASSWORD"
             }
             "oidc" => {
-                "needs [access.oidc]: set MUSTER_ACCESS__OIDC__ISSUER, __CLIENT_ID, __CLIENT_SECRET and __CONSOLE_URL"
+                "needs [access.oidc]: set MUSTER_ACCESS__OIDC__ISSUER, __CLIENT_ID, __CLIENT_SECRET and \
+                 __CONSOLE_URL"
             }
             _ => "must be nacos, ldap or oidc. Remove it, and create users with `muster access user add`",
         };
@@ -230,8 +234,8 @@ impl<'a> Translation<'a> {
             Some(secret) if is_token_secret(secret) => self.set(name, "access.nacos-token-secret", secret),
             Some(_) => self.ignore(
                 name,
-                "it is a published sample, or not 32 bytes in Base64, so the tokens that Nacos issued are not \
-                 accepted. Remove it: Muster generates its own signing key",
+                "it is a published sample, or not 32 bytes in Base64, so the tokens that Nacos issued are \
+                 not accepted. Remove it: Muster generates its own signing key",
             ),
             None => {}
         }

@@ -33,7 +33,8 @@ pub(super) const REPLACED: &[(&[&str], &str)] = &[
     (&["NACOS_AUTH_CONSOLE_ENABLE"], "the console needs a login once an administrator exists"),
     (
         &["SPRING_DATASOURCE_PLATFORM", "MYSQL_SERVICE_DB_NAME", "MYSQL_SERVICE_USER", "MYSQL_DATABASE_NUM"],
-        "Muster uses no database; copy its content with `muster import`, and mount a volume at /var/lib/muster",
+        "Muster uses no database; copy its content with `muster import`, and mount a volume at \
+         /var/lib/muster",
     ),
     (&["IGNORED_INTERFACES", "USE_ONLY_SITE_INTERFACES"], "set PREFERRED_NETWORKS or NACOS_SERVER_IP"),
     (&["FUNCTION_MODE"], "services and configurations are always served; restrict them with permissions"),

@@ -1,7 +1,8 @@
 //! YAML as Spring Boot reads it with SnakeYAML: a recursive-descent parser.
 //!
-//! SnakeYAML differs from YAML 1.2, and from libyaml, in what it accepts: tabs, escapes, the indentation of quoted and
-//! bracketed values, names of anchors, `?` and `:` in brackets. No library predicts it in both directions.
+//! SnakeYAML differs from YAML 1.2, and from libyaml, in what it accepts: tabs, escapes, the indentation of
+//! quoted and bracketed values, names of anchors, `?` and `:` in brackets. No library predicts it in both
+//! directions.
 
 mod scanner;
 mod summary;

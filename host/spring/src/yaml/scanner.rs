@@ -104,8 +104,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans a scalar without quotes, which continues on lines that are indented more than `indent`. Returns it without
-    /// the white space that it has skipped after it.
+    /// Scans a scalar without quotes, which continues on lines that are indented more than `indent`.
+    /// Returns it without the white space that it has skipped after it.
     pub(super) fn plain_scalar(&mut self, indent: usize, is_in_flow: bool) -> &'a str {
         let start = self.mark.offset;
         let mut end = self.mark.offset;

@@ -5,7 +5,8 @@ use crate::scalar::{boolean, is_null};
 /// Longer keys are not compared, because aliases could make that take quadratic time.
 const MAX_COMPARED_KEY_BYTES: usize = 1024;
 
-/// Two scalars that are equal here are equal keys in Java. The reverse does not always hold, as for `1` and `0x1`.
+/// Two scalars that are equal here are equal keys in Java.
+/// The reverse does not always hold, as for `1` and `0x1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Summary<'a> {
     Null,

@@ -204,7 +204,11 @@ impl HostConnection for GuestState {
         let Self { table, call, .. } = self;
         let connection = table.get_mut(&this)?;
         let source = call.begin_host_call("dial.start-tls", |encoder| {
-            json!({"connection": encoder.connection(this.rep()), "server-name": server_name, "verify": verify})
+            json!({
+                "connection": encoder.connection(this.rep()),
+                "server-name": server_name,
+                "verify": verify,
+            })
         })?;
         let pending = match source {
             HostCallSource::Replayed(result) => return Ok(result),
@@ -230,10 +234,13 @@ impl HostConnection for GuestState {
         let Self { table, call, .. } = self;
         let options = Arc::new(table.get(&tls_options)?.clone());
         let connection = table.get_mut(&this)?;
-        let source = call.begin_host_call::<Result<Option<String>, SecureError>>(
-            "dial.secure",
-            |encoder| json!({"connection": encoder.connection(this.rep()), "wishes": encoder.value(options.to_json())}),
-        )?;
+        let source =
+            call.begin_host_call::<Result<Option<String>, SecureError>>("dial.secure", |encoder| {
+                json!({
+                    "connection": encoder.connection(this.rep()),
+                    "wishes": encoder.value(options.to_json()),
+                })
+            })?;
         let pending = match source {
             HostCallSource::Replayed(result) => return Ok(result),
             HostCallSource::Live(pending) => pending,
@@ -412,7 +419,8 @@ pub(crate) fn dial_error(error: io::Error) -> DialError {
     if is_local_shortage(&error) {
         static WARNED: Once = Once::new();
         WARNED.call_once(|| {
-            tracing::warn!(%error, "health checks cannot connect: the node is out of file descriptors or local ports");
+            tracing::warn!(%error, "health checks cannot connect: the node is out of file descriptors or \
+                local ports");
         });
         return DialError::Denied;
     }

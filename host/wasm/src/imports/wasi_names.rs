@@ -1,4 +1,5 @@
-//! `wasi:sockets/ip-name-lookup` without a name server: it resolves addresses, and the name of a check's target.
+//! `wasi:sockets/ip-name-lookup` without a name server: it resolves addresses, and the name of
+//! a check's target.
 
 use crate::sandbox::guest_state::GuestState;
 use std::net::IpAddr;

@@ -195,8 +195,8 @@ impl HookEvent {
 pub struct HookCall {
     /// The batch, oldest first.
     pub events: Arc<[HookEvent]>,
-    /// The operator's settings with secrets resolved and without defaults. The hook may fetch the URLs in those
-    /// that its manifest names.
+    /// The operator's settings with secrets resolved and without defaults.
+    /// The hook may fetch the URLs in those that its manifest names.
     pub settings: Arc<Settings>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,

@@ -1,8 +1,8 @@
 //! Calls configuration validators.
 //!
-//! A validator computes for much longer than other plugins, so each call gets a blocking thread and never takes a
-//! turn from a check or a filter. Its limit is measured in the CPU time of that thread, so that a busy machine
-//! refuses no publish that an idle one accepts.
+//! A validator computes for much longer than other plugins, so each call gets a blocking thread and never
+//! takes a turn from a check or a filter. Its limit is measured in the CPU time of that thread, so that a
+//! busy machine refuses no publish that an idle one accepts.
 
 use crate::bindings::since_v0_1_7::config_validator::exports::muster::plugin::validator as wit;
 use crate::error::PluginError;
@@ -25,8 +25,8 @@ use wasmtime::Store;
 const DEADLINE: Duration = Duration::from_secs(30);
 /// Maximum length of a path or a message, in bytes.
 const MAX_TEXT_LEN: usize = 256;
-/// Epoch ticks allowed per millisecond of the CPU limit. Ticks also pass while the thread is preempted; they only
-/// end a guest that loops while it is instantiated.
+/// Epoch ticks allowed per millisecond of the CPU limit.
+/// Ticks also pass while the thread is preempted; they only end a guest that loops while it is instantiated.
 const TICKS_PER_CPU_MS: u32 = 20;
 
 pub(crate) async fn inspect(

@@ -70,7 +70,8 @@ pub struct CheckRun {
     pub took: Duration,
     /// The guest's host calls, if tracing was requested.
     pub trace: Vec<HostCall>,
-    /// The state for the next probe. It is that of the call, unless the guest saved one and returned a verdict.
+    /// The state for the next probe.
+    /// It is that of the call, unless the guest saved one and returned a verdict.
     pub state: Vec<u8>,
 }
 
@@ -79,7 +80,8 @@ impl HealthCheck {
         Self { host, version, is_test: false }
     }
 
-    /// Returns a handle for trying settings out. Its faults quarantine no service, and a service's do not affect it.
+    /// Returns a handle for trying settings out.
+    /// Its faults quarantine no service, and a service's do not affect it.
     #[must_use]
     pub fn for_tests(self) -> Self {
         Self { is_test: true, ..self }
@@ -210,7 +212,8 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         if plugin.replay_cache.disable() {
             tracing::warn!(
                 plugin = &*plugin.name,
-                "plugin is declared pure but a probe deviated from the cached prefix; disabling its replay cache"
+                "plugin is declared pure but a probe deviated from the cached prefix; disabling its \
+                 replay cache"
             );
         }
         has_pooled = false;

@@ -31,8 +31,8 @@ impl SimulatedReceiver {
     }
 }
 
-/// The behaviour of a hook towards a simulated receiver. Clocks stand still and random bytes are zero, so it is
-/// repeatable in a new instance.
+/// The behaviour of a hook towards a simulated receiver.
+/// Clocks stand still and random bytes are zero, so it is repeatable in a new instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SimulatedDelivery {
     /// The hook's result, without its reason.

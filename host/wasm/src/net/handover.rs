@@ -1,8 +1,9 @@
 //! Lets a check give up its instance while it waits for its first connection.
 //!
-//! A check without a cached prefix connects from inside its instance, so a few hundred silent targets would take all
-//! instances. When they are scarce, the attempt is handed over to the caller, which cancels the call. If the attempt ends
-//! before the deadline, the check runs again and gets its result. Nothing has been sent at that point.
+//! A check without a cached prefix connects from inside its instance, so a few hundred silent targets would
+//! take all instances. When they are scarce, the attempt is handed over to the caller, which cancels the
+//! call. If the attempt ends before the deadline, the check runs again and gets its result. Nothing has been
+//! sent at that point.
 
 use super::connection::connect_tcp;
 use futures_util::future::BoxFuture;

@@ -55,8 +55,8 @@ pub struct PluginSection {
 pub struct ManifestGrants {
     /// Lets a health check use `dial` and `fetch` on its target only.
     pub dial: bool,
-    /// Keys of the settings that hold a URL: the endpoint of a lookup or hook, or a health check's endpoint on
-    /// one of its `hosts`.
+    /// Keys of the settings that hold a URL: the endpoint of a lookup or hook, or a health check's endpoint
+    /// on one of its `hosts`.
     pub fetch: Vec<String>,
     /// Hosts besides its target that a health check requests. The operator must allow them too.
     pub hosts: Vec<HostRule>,
@@ -322,7 +322,8 @@ fn kind<'de, D: Deserializer<'de>>(input: D) -> Result<PluginKind, D::Error> {
     let word = String::deserialize(input)?;
     PluginKind::from_world(&word).ok_or_else(|| {
         D::Error::custom(format!(
-            "kind must be health-check, member-lookup, push-filter, event-hook or config-validator, got {word:?}"
+            "kind must be health-check, member-lookup, push-filter, event-hook or config-validator, got \
+             {word:?}"
         ))
     })
 }

@@ -38,7 +38,8 @@ pub(crate) enum PluginCaller {
     /// The node itself.
     #[default]
     Node,
-    /// A service, whose owners control its settings, targets and instances; and its privileged settings, which may be code.
+    /// A service, whose owners control its settings, targets and instances; and its privileged settings,
+    /// which may be code.
     Service(u64, u64),
     /// Validation or test of proposed settings. Faults here affect no other caller.
     Validation(u64),
@@ -49,7 +50,8 @@ impl PluginCaller {
         Self::Service(hash_of(&(namespace, group, service)), 0)
     }
 
-    /// A change of one of the `privileged` settings, such as a corrected script, ends the service's quarantine.
+    /// A change of one of the `privileged` settings, such as a corrected script, ends
+    /// the service's quarantine.
     pub(crate) fn for_check(target: &Target, settings: &Settings, privileged: &[String]) -> Self {
         let values: Vec<_> = privileged.iter().map(|key| settings.get(key)).collect();
         Self::Service(hash_of(&(&target.namespace, &target.group, &target.service)), hash_of(&values))

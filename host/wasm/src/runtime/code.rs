@@ -24,8 +24,8 @@ impl<T: Send + Sync + 'static> LazyCode<T> {
         self.compiled.get().is_some()
     }
 
-    /// Returns the code, compiling it first if needed. A compilation continues if its caller is cancelled, and
-    /// the next caller repeats one that failed.
+    /// Returns the code, compiling it first if needed.
+    /// A compilation continues if its caller is cancelled, and the next caller repeats one that failed.
     pub(crate) async fn get(self: &Arc<Self>) -> Result<&T, LoadError> {
         if !self.is_compiled() {
             // Boxed so that it does not enlarge the future of every call.

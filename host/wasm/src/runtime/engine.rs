@@ -47,7 +47,8 @@ pub(crate) fn engine(requested: u32) -> Result<(Engine, u32), HostError> {
         }
     }
     Err(HostError::Engine(format!(
-        "{failure}; not even {MIN_POOL} plugin instances fit: raise the limits on address space and data (ulimit -v, ulimit -d)"
+        "{failure}; not even {MIN_POOL} plugin instances fit: raise the limits on address space and data \
+         (ulimit -v, ulimit -d)"
     )))
 }
 

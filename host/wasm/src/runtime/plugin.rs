@@ -34,8 +34,8 @@ use wasmtime::{Engine, Store, UpdateDeadline};
 
 /// Maximum number of bytes that one host call may copy from the guest.
 const MAX_HOSTCALL_BYTES: usize = 1 << 20;
-/// Epochs for which a hook runs before it yields. It then waits behind all busy probes, and has most to deliver in an
-/// outage, when they are many.
+/// Epochs for which a hook runs before it yields.
+/// It then waits behind all busy probes, and has most to deliver in an outage, when they are many.
 const HOOK_TICKS_PER_TURN: u32 = 10;
 /// Idle time after which an instance is discarded.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -173,8 +173,8 @@ impl LoadedPlugin {
         self.manifest.plugin.kind
     }
 
-    /// Returns whether the manifest lowers the number of concurrent calls. That may protect the targets, so it also applies
-    /// to calls that wait without an instance.
+    /// Returns whether the manifest lowers the number of concurrent calls.
+    /// That may protect the targets, so it also applies to calls that wait without an instance.
     pub(crate) fn limits_own_calls(&self) -> bool {
         self.manifest.limits.in_flight < ManifestLimits::default().in_flight
     }

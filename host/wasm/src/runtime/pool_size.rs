@@ -13,7 +13,8 @@ pub(super) const MIN_POOL: u32 = 16;
 pub(super) const COMPACT_GUARD_BYTES: u64 = 64 << 10;
 /// Address space of a normal slot's linear memory and guard region. Source: wasmtime's defaults.
 const NORMAL_RESERVATION_BYTES: u64 = (4 << 30) + (32 << 20);
-/// Stack and tables of a slot, in bytes, rounded up. They are writable from the start, so `RLIMIT_DATA` counts them.
+/// Stack and tables of a slot, in bytes, rounded up.
+/// They are writable from the start, so `RLIMIT_DATA` counts them.
 const WRITABLE_BYTES_PER_SLOT: u64 = 3 << 20;
 
 /// The limits of this process, in bytes.

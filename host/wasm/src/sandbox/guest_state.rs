@@ -433,8 +433,8 @@ impl CallState {
         self.scope.route().map(TargetRoute::address)
     }
 
-    /// Returns the size at which the next response body of a check is cut. Beyond the default size, a body must
-    /// fit the remaining traffic, which the operator can cap.
+    /// Returns the size at which the next response body of a check is cut.
+    /// Beyond the default size, a body must fit the remaining traffic, which the operator can cap.
     pub(crate) fn max_body(&self) -> usize {
         usize::try_from(self.body_limit.min(self.traffic.max(DEFAULT_BODY_BYTES))).unwrap_or(usize::MAX)
     }

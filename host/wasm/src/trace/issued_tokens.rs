@@ -1,8 +1,8 @@
 //! Masks the tokens that a server issues to a plugin that has a secret.
 //!
-//! Protocols do not mark them, so a word in a response counts as a token if the plugin sends it back, if it is the
-//! value of a name such as `token`, or if it looks random. Masks keep the length and are valid as hex, base64 and
-//! numbers, so that the trace still replays.
+//! Protocols do not mark them, so a word in a response counts as a token if the plugin sends it back, if it
+//! is the value of a name such as `token`, or if it looks random. Masks keep the length and are valid as hex,
+//! base64 and numbers, so that the trace still replays.
 
 use super::format::{TraceEnd, TraceStep};
 use super::json::{TraceBytes, TraceValue};

@@ -145,7 +145,9 @@ macro_rules! impl_secure_error_value {
             }
 
             fn read(value: &Value) -> Option<Self> {
-                let Some(problem) = value.get("settings") else { return TraceValue::read(value).map(Self::Failed) };
+                let Some(problem) = value.get("settings") else {
+                    return TraceValue::read(value).map(Self::Failed)
+                };
                 let text = |key: &str| problem.get(key)?.as_str().map(str::to_owned);
                 Some(Self::Settings(Problem { key: text("key")?, message: text("message")? }))
             }
@@ -160,8 +162,8 @@ impl_error_value! {
     FileError: "missing" = Missing, "denied" = Denied, "too-large" = TooLarge, "unreadable" = Unreadable;
 }
 impl_error_value! {
-    NameError: "missing" = Missing, "denied" = Denied, "timed-out" = TimedOut, "too-many" = TooMany, "bad-name" = BadName;
-        "other" = Other
+    NameError: "missing" = Missing, "denied" = Denied, "timed-out" = TimedOut, "too-many" = TooMany,
+        "bad-name" = BadName; "other" = Other
 }
 
 impl TraceValue for Response {

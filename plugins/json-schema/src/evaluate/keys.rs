@@ -1,4 +1,5 @@
-//! Applies the keywords for objects. In the style `spring`, keys are relaxed, and a dotted key spans several levels.
+//! Applies the keywords for objects.
+//! In the style `spring`, keys are relaxed, and a dotted key spans several levels.
 
 use super::Evaluation;
 use crate::rules::{Properties, Rule, SchemaId, relaxed};
@@ -12,7 +13,8 @@ struct DottedKey {
     relaxed: String,
     /// For `patternProperties`.
     written: String,
-    /// Whether the schema of an ancestor on the way is responsible for it, so that it is not an additional property.
+    /// Whether the schema of an ancestor on the way is responsible for it, so that it is not
+    /// an additional property.
     is_covered: bool,
 }
 
@@ -114,14 +116,16 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Returns whether Spring would bind the children of `node` as longer keys of a map whose values have the schema `id`.
+    /// Returns whether Spring would bind the children of `node` as longer keys of a map whose values have
+    /// the schema `id`.
     fn takes_dotted_keys(&self, id: SchemaId, node: &Node) -> bool {
         let shape = self.schema.shapes[id];
         matches!(node.value, Value::Map(_))
             && (shape.is_scalar() || (shape == Shape::List && !node.children().iter().all(Node::has_index)))
     }
 
-    /// Checks an entry, unless Spring leaves the property unset: for null, and for a number or boolean that is empty.
+    /// Checks an entry, unless Spring leaves the property unset: for null, and for a number or boolean
+    /// that is empty.
     fn check_property(&mut self, id: SchemaId, node: &Node) {
         let may_be_unset = match node.value {
             Value::Null => !self.schema.subschemas[id].is_never(),

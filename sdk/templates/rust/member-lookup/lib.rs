@@ -10,7 +10,10 @@ impl MemberLookup for {{type}} {
     fn describe() -> Descriptor {
         Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "fetches members from a URL, one per line")
             .setting(Setting::text("url", "URL of the member list, http:// or https://").required())
-            .setting(Setting::integer("interval", 1000, 3_600_000, "polling interval in milliseconds").default("5000"))
+            .setting(
+                Setting::integer("interval", 1000, 3_600_000, "polling interval in milliseconds")
+                    .default("5000"),
+            )
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
@@ -28,7 +31,8 @@ impl MemberLookup for {{type}} {
         sources: &impl Sources,
     ) -> Result<Answer, Fault> {
         let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
-        let response = sources.fetch("url", &Request::get("")).map_err(|error| Fault::internal(error.reason()))?;
+        let response =
+            sources.fetch("url", &Request::get("")).map_err(|error| Fault::internal(error.reason()))?;
         if response.status != 200 {
             // On a fault, the node keeps its current members.
             return Err(Fault::internal(format!("status {}", response.status)));

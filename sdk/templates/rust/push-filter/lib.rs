@@ -9,7 +9,10 @@ pub struct {{type}};
 impl PushFilter for {{type}} {
     fn describe() -> Descriptor {
         Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "instances of the subscriber's own zone first")
-            .setting(Setting::text("key", "label of the subscriber and metadata key of the instances").default("zone"))
+            .setting(
+                Setting::text("key", "label of the subscriber and metadata key of the instances")
+                    .default("zone"),
+            )
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {

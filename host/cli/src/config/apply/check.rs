@@ -13,7 +13,8 @@ use muster_config::archive::DirectoryContents;
 use muster_config::http::MAX_CHECKED_EDITS;
 use std::collections::BTreeSet;
 
-/// The contents in one check are at most this large, or it has only one. So it fits the default `http.max-body`.
+/// The contents in one check are at most this large, or it has only one.
+/// So it fits the default `http.max-body`.
 const MAX_CHECKED_BYTES: usize = 8 << 20;
 
 /// Returns the request for `changes`.
@@ -27,7 +28,8 @@ pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> Change
     }
 }
 
-/// Prints the node's findings, and fails if it would refuse a change. Returns whether it takes them all at once.
+/// Prints the node's findings, and fails if it would refuse a change.
+/// Returns whether it takes them all at once.
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
     let total = changes.len();
     let mut rest = changes;
@@ -83,7 +85,8 @@ fn refuse(refused: usize, total: usize) -> Result<(), Failure> {
     }
 }
 
-/// Reports a file that would replace a content which its publisher has encrypted, and returns whether it is one.
+/// Reports a file that would replace a content which its publisher has encrypted, and returns whether
+/// it is one.
 fn lacks_data_key(change: &Change) -> bool {
     let is_encrypted = formal(&change.state).is_some_and(|version| version.encrypted);
     let file =
@@ -92,8 +95,8 @@ fn lacks_data_key(change: &Change) -> bool {
     file.inspect(|(path, _)| print_finding(path.display(), true, advice)).is_some()
 }
 
-/// Prints the findings for a change, and returns whether it is refused. A dry run may be made by another account
-/// than the real one, so it only warns of a missing permission or approval.
+/// Prints the findings for a change, and returns whether it is refused. A dry run may be made by another
+/// account than the real one, so it only warns of a missing permission or approval.
 fn report(
     ConfigApplyArgs { dry_run, propose, .. }: &ConfigApplyArgs,
     change: &Change,
@@ -132,8 +135,8 @@ pub(super) async fn waiting_proposals(arguments: &ConfigApplyArgs) -> Result<Vec
     Ok(arguments.scope.server.call(&request).await?.data)
 }
 
-/// Returns the proposed edits in the directory's groups that differ from it, such as one that was reverted in Git. Each
-/// has the name of its configuration, and advice.
+/// Returns the proposed edits in the directory's groups that differ from it, such as one that was reverted in
+/// Git. Each has the name of its configuration, and advice.
 pub(super) fn other_edits(waiting: &[ConfigRelease], files: &DirectoryContents) -> Vec<(String, String)> {
     let groups: BTreeSet<_> = files.items.keys().map(|(group, _)| group).collect();
     let mut found = Vec::new();

@@ -25,10 +25,12 @@ pub(super) struct PruneArgs {
 }
 
 impl PruneArgs {
-    /// Returns the `stored` configurations to delete, including secrets. Warns of the groups that have no files.
+    /// Returns the `stored` configurations to delete, including secrets.
+    /// Warns of the groups that have no files.
     ///
     /// # Errors
-    /// Fails if the files of a group share no name with it, as when the directory is meant for another namespace.
+    /// Fails if the files of a group share no name with it, as when the directory is meant
+    /// for another namespace.
     pub(super) fn candidates(
         &self,
         stored: &BTreeMap<ConfigName, String>,
@@ -53,15 +55,16 @@ impl PruneArgs {
                 omitted.retain(|name| name.0 != group);
             } else if !names.into_iter().any(|name| stored.contains_key(name)) {
                 return Err(Failure::failed(muster_base::escape::line(&format!(
-                    "--prune would empty the group {group}: none of its configurations has a file. Check the directory \
-                     and the namespace, or pass --prune-group {group}"
+                    "--prune would empty the group {group}: none of its configurations has a file. Check the \
+                     directory and the namespace, or pass --prune-group {group}"
                 ))));
             }
         }
         Ok(omitted)
     }
 
-    /// Returns whether a candidate stays because it is a secret, which is seldom in a directory, and warns if so.
+    /// Returns whether a candidate stays because it is a secret, which is seldom in a directory, and
+    /// warns if so.
     pub(super) fn keeps_secret(&self, name: &str, data_id: &str, state: &ConfigState<'_>) -> bool {
         // Without keys on the node, it is the client that encrypts these.
         let is_kept = !self.prune_secrets && (state.secret || data_id.starts_with(CIPHER_PREFIX));

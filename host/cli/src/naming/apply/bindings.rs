@@ -43,7 +43,8 @@ impl BindingChange {
         Ok((!current.stored).then_some(Self { action, request }))
     }
 
-    /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass. Returns whether they do.
+    /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass.
+    /// Returns whether they do.
     pub(super) async fn passes_or_warn(&self, server: &NodeClient, time_limit: Duration) -> bool {
         let scope = &self.request.scope;
         let comparison = match compare(server, &self.request, time_limit).await {

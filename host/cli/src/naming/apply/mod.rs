@@ -30,7 +30,8 @@ pub(crate) struct ApplyArgs {
     /// Print the plan and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// With --dry-run, exit with 1 unless the healthy instances pass the new checks; probes up to 20 s for each
+    /// With --dry-run, exit with 1 unless the healthy instances pass the new checks; probes up to
+    /// 20 s for each
     #[arg(long, requires = "dry_run")]
     exit_code: bool,
     /// Remove the persistent instances, checks and metadata of the declared services that the file omits

@@ -1,7 +1,8 @@
 //! Checks that the members agree, whatever the cause of a difference may be.
 //!
-//! Each member regularly collects the [`MemberNotes`] of all. Notes are never taken at the same instant, so an
-//! [`AgreementTracker`] reports only the differences that last. The member that differs from the most is named.
+//! Each member regularly collects the [`MemberNotes`] of all. Notes are never taken at the same instant, so
+//! an [`AgreementTracker`] reports only the differences that last. The member that differs from the most is
+//! named.
 //!
 //! To compare something new, add an optional field to the notes, a [`Topic`], and a rule in `rules.rs`.
 

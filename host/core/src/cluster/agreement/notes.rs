@@ -17,7 +17,8 @@ pub struct MemberNotes {
     pub voters: BTreeSet<NodeId>,
     /// The last log index that it has applied.
     pub applied: Option<u64>,
-    /// The checksum of each bucket of ephemeral publications; `None` while they are loading or cannot be read.
+    /// The checksum of each bucket of ephemeral publications; `None` while they are loading or
+    /// cannot be read.
     pub ephemeral: Option<Vec<u32>>,
     /// The number of last-known instances, which are listed but not replicated.
     pub last_known: Option<usize>,

@@ -1,6 +1,7 @@
 //! The rules for replicated data, which differs at any instant while there are writes.
 //!
-//! They tell data in flight from data that does not arrive by checking that the *same* data is still missing later.
+//! They tell data in flight from data that does not arrive by checking that the *same* data is
+//! still missing later.
 
 use super::notes::{Responder, most_common};
 use super::topic::{Observation, SETTLE_TIME, Topic};
@@ -38,7 +39,8 @@ pub(super) struct BucketDifferences(BTreeMap<(NodeId, usize), BucketDifference>)
 
 #[derive(Clone, Copy, Debug)]
 struct BucketDifference {
-    /// The XOR of both checksums, which identifies the publications that differ. Writes that reach both cancel out.
+    /// The XOR of both checksums, which identifies the publications that differ.
+    /// Writes that reach both cancel out.
     checksum: u32,
     first_seen: Millis,
     last_seen: Millis,

@@ -91,7 +91,8 @@ fn last_known(responders: &[Responder<'_>]) -> Vec<Observation> {
     differing.collect()
 }
 
-/// Compares each clock with the median one. A slow response widens the bounds, so it is never taken for an offset.
+/// Compares each clock with the median one.
+/// A slow response widens the bounds, so it is never taken for an offset.
 fn clocks(responders: &[Responder<'_>]) -> Vec<Observation> {
     let mut sorted = responders.to_vec();
     sorted.sort_by_key(Responder::estimated_offset);
@@ -127,7 +128,8 @@ fn settings(responders: &[Responder<'_>]) -> Vec<Observation> {
     differing.into_iter().map(observe).collect()
 }
 
-/// Returns each member that has an unusual value, and the keys concerned. Without a value, it is not compared.
+/// Returns each member that has an unusual value, and the keys concerned.
+/// Without a value, it is not compared.
 fn differing_keys<'a, T: PartialEq>(
     responders: &[Responder<'a>],
     keys: &BTreeSet<&String>,

@@ -1,10 +1,10 @@
 //! Decides whether a member is fit to serve.
 //!
-//! Readiness, both client protocols, pushes, the ownership of checks and heartbeats, and the status all follow
-//! from one [`Fitness`]. A member with a [`Defect`] *withdraws*: it leaves its clients and checks to the others. It
-//! does so only while a better member is known, so that a fault that all members share takes none out of
-//! service. The exceptions are members that have nothing to serve: those without data, and those whose identity is
-//! rejected.
+//! Readiness, both client protocols, pushes, the ownership of checks and heartbeats, and the status all
+//! follow from one [`Fitness`]. A member with a [`Defect`] *withdraws*: it leaves its clients and checks to
+//! the others. It does so only while a better member is known, so that a fault that all members share takes
+//! none out of service. The exceptions are members that have nothing to serve: those without data, and those
+//! whose identity is rejected.
 
 use super::lag::{Backlog, Lag, STALE_AFTER};
 use crate::Millis;
@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// Age of the oldest missing entry below which a stale member has caught up. Under load it is never zero.
 const CAUGHT_UP_WITHIN: Millis = Millis::from_secs(5);
-/// The time for which the report of a better member counts. It outlasts an election, during which no member is fit.
+/// The time for which the report of a better member counts.
+/// It outlasts an election, during which no member is fit.
 const BETTER_PEER_TTL: Millis = Millis::from_secs(5);
 /// Time that a member has to catch up after it first hears of a better one, as when a partition ends.
 const CATCH_UP_GRACE: Millis = Millis::from_secs(3);
@@ -82,8 +83,8 @@ impl Fitness {
         self.is_current() && self.has_quorum && !matches!(self.defect, Some(Defect::Stale))
     }
 
-    /// Returns whether it may return or push the list of a service. One that `has_ephemeral_instances` does not
-    /// depend on durable data.
+    /// Returns whether it may return or push the list of a service.
+    /// One that `has_ephemeral_instances` does not depend on durable data.
     pub const fn serves_list(self, has_ephemeral_instances: bool) -> bool {
         !self.is_withdrawn && (self.has_caught_up || has_ephemeral_instances)
     }
@@ -121,8 +122,8 @@ impl Fitness {
     }
 }
 
-/// A member's confidence in its secret and its Raft group. Two members that differ in either reject each other; this
-/// tells which of them must withdraw.
+/// A member's confidence in its secret and its Raft group.
+/// Two members that differ in either reject each other; this tells which of them must withdraw.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Standing {

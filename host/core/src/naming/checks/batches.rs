@@ -1,4 +1,5 @@
-//! The targets of instances that a client registers together, as Dubbo does for a service with several protocols.
+//! The targets of instances that a client registers together, as Dubbo does for a service
+//! with several protocols.
 //!
 //! They are kept apart from the publications, most of which have one instance and no room for a list.
 

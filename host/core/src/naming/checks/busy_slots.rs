@@ -5,8 +5,9 @@ use crate::ids::{ServiceKey, ServiceMap};
 /// Counts the probes that occupy one of [`ProbeLimits::busy`](super::ProbeLimits::busy) slots.
 ///
 /// A probe whose target hangs may keep its slot until its timeout. Taking turns is not enough then: the slow
-/// service would collect every slot that a quick one frees. So a service gets a slot only while it holds fewer
-/// than are free (a dynamic threshold). One slow service ends up with half, two with a third each, and so on.
+/// service would collect every slot that a quick one frees. So a service gets a slot only while it holds
+/// fewer than are free (a dynamic threshold). One slow service ends up with half, two with a third each, and
+/// so on.
 #[derive(Debug)]
 pub struct BusySlots {
     free: usize,

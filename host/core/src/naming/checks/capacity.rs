@@ -21,7 +21,8 @@ pub(super) enum ProbeKind {
     Adaptive,
 }
 
-/// The order in which the queues are served, which gives each kind its share. An empty queue passes its turn on.
+/// The order in which the queues are served, which gives each kind its share.
+/// An empty queue passes its turn on.
 const TURNS: [ProbeKind; 10] = {
     use ProbeKind::{Adaptive, Confirming, Regular, Unhealthy};
     [Confirming, Regular, Unhealthy, Regular, Confirming, Regular, Adaptive, Regular, Confirming, Unhealthy]

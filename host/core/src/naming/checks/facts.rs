@@ -41,7 +41,8 @@ pub struct FactSamples {
 }
 
 impl HealthChecks {
-    /// Returns the instance's committed facts, by metadata key. Those of a previous registration do not count.
+    /// Returns the instance's committed facts, by metadata key.
+    /// Those of a previous registration do not count.
     pub(super) fn published_facts(&self, subject: Subject<'_>) -> Metadata {
         let overlay = subject.overlay().filter(|_| self.mask_of(subject) != Some(FactMask::Ended));
         overlay.map(|overlay| overlay.facts.clone()).unwrap_or_default()

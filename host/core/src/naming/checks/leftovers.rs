@@ -1,8 +1,8 @@
 //! Withdraws the stored results of ephemeral instances that no check covers: a failure, a warning and facts.
 //!
-//! The results are durable, but a check can end while the node is down, the instance is absent or writes fail. So they are
-//! compared with the checks that exist, until none is left. The member that would probe the instance decides, so all list
-//! the same health while their rules differ.
+//! The results are durable, but a check can end while the node is down, the instance is absent or writes
+//! fail. So they are compared with the checks that exist, until none is left. The member that would probe the
+//! instance decides, so all list the same health while their rules differ.
 
 use super::{HealthChecks, Subject};
 use crate::ids::{ClientId, ServiceKey};
@@ -36,7 +36,8 @@ impl Leftovers {
         }
     }
 
-    /// Schedules a review with the next retries, because only an unchecked instance may be left at this address.
+    /// Schedules a review with the next retries, because only an unchecked instance may be left
+    /// at this address.
     pub(super) fn follow_removal(&mut self, subject: Subject<'_>) {
         if subject.overlay().is_some_and(has_results) {
             self.waiting.insert(subject.service.key.clone());
@@ -84,8 +85,8 @@ impl HealthChecks {
         self.leftovers.due.append(&mut self.leftovers.waiting);
     }
 
-    /// Reviews as many services as one step handles. Until it `is_loaded`, a member knows neither the instances nor which
-    /// of them are its own.
+    /// Reviews as many services as one step handles.
+    /// Until it `is_loaded`, a member knows neither the instances nor which of them are its own.
     pub(in crate::naming) fn withdraw_leftovers(&mut self, registry: &Registry, is_loaded: bool) {
         let mut handled = 0;
         while handled < MAX_STEP_ITEMS {

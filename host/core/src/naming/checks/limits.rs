@@ -1,7 +1,7 @@
 //! The limits on concurrent probes and second opinions.
 
-/// Maximum number of second opinions that a member has accepted and not yet given. It is below the limit of concurrent
-/// calls between two members, so that Raft always has room.
+/// Maximum number of second opinions that a member has accepted and not yet given.
+/// It is below the limit of concurrent calls between two members, so that Raft always has room.
 pub const MAX_ACCEPTED_OPINIONS: usize = 3_584;
 
 /// Maximum numbers of concurrent probes.
@@ -11,8 +11,8 @@ pub struct ProbeLimits {
     pub node: usize,
     /// Per target host.
     pub host: usize,
-    /// Probes that are not known to wait for their target, and so may need the CPU. With many more, a probe would
-    /// spend its timeout waiting for a thread.
+    /// Probes that are not known to wait for their target, and so may need the CPU. With many more, a probe
+    /// would spend its timeout waiting for a thread.
     pub busy: usize,
 }
 
@@ -28,14 +28,14 @@ impl ProbeLimits {
         self.node.div_ceil(2).min(MAX_ACCEPTED_OPINIONS)
     }
 
-    /// Returns the maximum number of targets about which other members are being asked. By default a request goes to
-    /// two members, so each member receives twice as many.
+    /// Returns the maximum number of targets about which other members are being asked.
+    /// By default a request goes to two members, so each member receives twice as many.
     pub fn opinion_requests(self) -> usize {
         self.opinion_probes().min(MAX_ACCEPTED_OPINIONS / 2)
     }
 
-    /// Returns the maximum number of concurrent probes of unhealthy instances. These tend to use their whole timeout,
-    /// and would otherwise take all sockets.
+    /// Returns the maximum number of concurrent probes of unhealthy instances.
+    /// These tend to use their whole timeout, and would otherwise take all sockets.
     pub(super) const fn unhealthy(self) -> usize {
         self.node - self.node / 8
     }

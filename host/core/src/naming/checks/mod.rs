@@ -1,10 +1,11 @@
 //! Health checks, and the facts and roles that they report.
 //!
 //! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
-//! if their service cluster has a stored, bound or named check; the result is an overlay on what the client registered.
+//! if their service cluster has a stored, bound or named check; the result is an overlay on what
+//! the client registered.
 //!
-//! [`HealthChecks`] reads the registry, in which it sets only the target of a publication. Everything else leaves it
-//! as an effect, such as a probe or a proposal, or as a mask of facts.
+//! [`HealthChecks`] reads the registry, in which it sets only the target of a publication.
+//! Everything else leaves it as an effect, such as a probe or a proposal, or as a mask of facts.
 
 mod batches;
 mod busy_slots;
@@ -173,8 +174,8 @@ impl HealthChecks {
         self.start_queued(now, registry);
     }
 
-    /// Appends the effects since the last call. A member that misses durable writes drops its proposals, which would be
-    /// committed when it returns. The next check finds again what still holds.
+    /// Appends the effects since the last call. A member that misses durable writes drops its proposals,
+    /// which would be committed when it returns. The next check finds again what still holds.
     pub(super) fn take_effects(&mut self, effects: &mut Vec<Effect>) {
         effects.extend(std::mem::take(&mut self.effects));
         let proposals = std::mem::take(&mut self.proposals);

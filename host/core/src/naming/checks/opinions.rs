@@ -1,7 +1,7 @@
 //! Second opinions, which keep one member's network problem from deciding an instance's health.
 //!
-//! Other members probe a target before it is marked unhealthy. They also probe an unhealthy one from time to time,
-//! since the checking member would miss its recovery for the same reason.
+//! Other members probe a target before it is marked unhealthy. They also probe an unhealthy one from time to
+//! time, since the checking member would miss its recovery for the same reason.
 
 use super::fair_queue::FairQueue;
 use super::limits::ProbeLimits;
@@ -15,8 +15,8 @@ use crate::naming::{Effect, ProbeJob, TargetId};
 use crate::plugin::Outcome;
 use crate::time::Millis;
 
-/// Time beyond two check timeouts after which a request that was sent counts as lost, and may be repeated. A member may
-/// have to finish another probe first.
+/// Time beyond two check timeouts after which a request that was sent counts as lost, and may be repeated.
+/// A member may have to finish another probe first.
 const SECOND_OPINION_TIMEOUT: Millis = Millis::from_secs(10);
 /// Minimum time between two requests about a target that is unhealthy.
 const REVIEW_INTERVAL: Millis = Millis::from_secs(10);
@@ -51,8 +51,9 @@ impl OpinionQueue {
 }
 
 impl HealthChecks {
-    /// Queues a request to other members to probe a target that has failed here, unless one is pending. Returns `false`
-    /// if there is no member to ask. They start from the same `state` as the probe that failed.
+    /// Queues a request to other members to probe a target that has failed here, unless one is pending.
+    /// Returns `false` if there is no member to ask. They start from the same `state` as the probe that
+    /// failed.
     pub(super) fn request_opinions(
         &mut self,
         now: Millis,
@@ -92,8 +93,9 @@ impl HealthChecks {
         }
     }
 
-    /// Requests second opinions on an unhealthy target that has failed again, if they are due. They carry no facts, so
-    /// a target that has any recovers only through its own checks, as does one that flap damping holds.
+    /// Requests second opinions on an unhealthy target that has failed again, if they are due. They carry no
+    /// facts, so a target that has any recovers only through its own checks, as does one that flap damping
+    /// holds.
     pub(super) fn review_failure(
         &mut self,
         now: Millis,
@@ -134,7 +136,8 @@ impl HealthChecks {
         let address = subject.instance.address();
         let Some(healthy) = majority.filter(|healthy| *healthy != was_healthy) else {
             if was_healthy {
-                tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");
+                tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; \
+                    instance stays healthy");
             }
             return;
         };
@@ -144,7 +147,13 @@ impl HealthChecks {
         if subject.is_healthy() == healthy || !still_counts {
             return;
         }
-        tracing::info!(%service, address, healthy, ?outcomes, "instance health changed, confirmed by other members");
+        tracing::info!(
+            %service,
+            address,
+            healthy,
+            ?outcomes,
+            "instance health changed, confirmed by other members"
+        );
         self.update_facts(id, subject, &check, healthy);
         let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
             _ if healthy => "host.outvoted the check passes on the other members".to_owned(),

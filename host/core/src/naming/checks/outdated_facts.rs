@@ -59,7 +59,8 @@ impl HealthChecks {
         self.remasked.push(service.clone());
     }
 
-    /// Sets the mask of a registered instance. That of its previous registration lasts until its facts are gone.
+    /// Sets the mask of a registered instance.
+    /// That of its previous registration lasts until its facts are gone.
     pub(super) fn update_mask(&mut self, subject: Subject<'_>, mask: Option<FactMask>) {
         let current = self.mask_of(subject);
         if current != mask && current != Some(FactMask::Ended) {
@@ -126,8 +127,8 @@ impl HealthChecks {
         }
     }
 
-    /// Compares the `facts` that follow from a verdict with the committed ones, and masks those if the change is
-    /// not committed in time. `healthy` includes a transition that is not committed yet.
+    /// Compares the `facts` that follow from a verdict with the committed ones, and masks those if the change
+    /// is not committed in time. `healthy` includes a transition that is not committed yet.
     pub(super) fn await_commit(
         &mut self,
         now: Millis,

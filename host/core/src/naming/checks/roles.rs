@@ -11,8 +11,9 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a primary that returns while another is healthy, in a service that declares a single one: it has probably
-    /// been replaced, and would lose the writes that it accepts. The verdict has no role, so no client selects it by that.
+    /// Fails a primary that returns while another is healthy, in a service that declares a single one: it has
+    /// probably been replaced, and would lose the writes that it accepts. The verdict has no role, so no
+    /// client selects it by that.
     ///
     /// An instance that was last seen in another role has been promoted, and is not held back.
     pub(super) fn hold_returning_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {

@@ -1,9 +1,11 @@
-//! Keeps a binding from emptying a service: its failures hide ephemeral instances only while another one passes.
+//! Keeps a binding from emptying a service: its failures hide ephemeral instances only while
+//! another one passes.
 //!
-//! Only the member that probes an instance knows that it passes, and a new instance is healthy without having passed.
-//! So a few passing instances are stored as *witnesses*, but only while their service has failures: a healthy one causes
-//! no writes. Failures and witnesses carry the stamp of their binding's revision. The failures of a wrong check thus stay
-//! without effect after it is corrected or removed, until new verdicts have replaced them.
+//! Only the member that probes an instance knows that it passes, and a new instance is healthy without having
+//! passed. So a few passing instances are stored as *witnesses*, but only while their service has failures: a
+//! healthy one causes no writes. Failures and witnesses carry the stamp of their binding's revision. The
+//! failures of a wrong check thus stay without effect after it is corrected or removed, until new verdicts
+//! have replaced them.
 
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
@@ -16,15 +18,17 @@ use crate::persist::MetadataEdit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Number of witnesses at which no more are stored. With several, the loss of one brings no failed instance back.
+/// Number of witnesses at which no more are stored.
+/// With several, the loss of one brings no failed instance back.
 const ENOUGH_WITNESSES: usize = 3;
 
 fn takes_traffic(listed: &Instance) -> bool {
     listed.healthy && listed.enabled && listed.weight > 0.0
 }
 
-/// Returns the protocol that an instance has registered. An application may register its web port and its Dubbo port
-/// under one name, and a consumer can use only one of them. So a witness counts only for its own protocol.
+/// Returns the protocol that an instance has registered. An application may register its web port and its
+/// Dubbo port under one name, and a consumer can use only one of them. So a witness counts only for its own
+/// protocol.
 fn protocol(listed: &Instance) -> &str {
     let is_dubbo_application = || listed.metadata.iter().any(|(key, _)| key.starts_with("dubbo."));
     listed.metadata.get("protocol").unwrap_or_else(|| if is_dubbo_application() { "dubbo" } else { "" })
@@ -108,7 +112,8 @@ impl HealthChecks {
         notes
     }
 
-    /// Proposes up to `max` witnesses from their last verdicts, so that a failure need not wait for their next probes.
+    /// Proposes up to `max` witnesses from their last verdicts, so that a failure need not wait for
+    /// their next probes.
     fn propose_witnesses(
         &mut self,
         service: ServiceView<'_>,
@@ -123,7 +128,8 @@ impl HealthChecks {
             let subject = Subject { service, instance };
             let check = self.cached(service.key, instance)?;
             let is_current = check.stamp() == Some(stamp) && !self.has_changed(id, subject, check);
-            // Only a verdict replaces a stamp. Two registrations with different checks would do so in turn, without end.
+            // Only a verdict replaces a stamp.
+            // Two registrations with different checks would do so in turn, without end.
             let is_free = subject.stamp(KEY_PASSED_BINDING).is_none();
             let listed = list.get(instance.sort_key())?;
             (is_current && is_free && takes_traffic(listed) && protocol(listed) == wanted_protocol)

@@ -88,7 +88,8 @@ impl HealthChecks {
         id
     }
 
-    /// Adds or removes the targets of an ephemeral publication, depending on which of its instances have a check.
+    /// Adds or removes the targets of an ephemeral publication, depending on which of its instances
+    /// have a check.
     pub(in crate::naming) fn sync_target(
         &mut self,
         now: Millis,
@@ -215,7 +216,8 @@ impl HealthChecks {
         }
     }
 
-    /// Restarts the reported targets whose check has changed, since the cause in the report belongs to the old one.
+    /// Restarts the reported targets whose check has changed, since the cause in the report belongs to
+    /// the old one.
     fn restart_unchecked(&mut self, now: Millis, registry: &mut Registry, key: &ServiceKey) {
         for id in self.unchecked.get(key).cloned().unwrap_or_default() {
             let Some(subject) = self.subject(registry, id) else { continue };
@@ -248,7 +250,8 @@ impl HealthChecks {
         self.set_rules(now, registry, CheckRules::clone(&self.rules).with_binding(id, row), &affected);
     }
 
-    /// The targets of the `affected` services follow the rules in this step and, in a large registry, the next ones.
+    /// The targets of the `affected` services follow the rules in this step and, in a large registry,
+    /// the next ones.
     fn set_rules(&mut self, now: Millis, registry: &mut Registry, rules: CheckRules, affected: &Scope) {
         if rules == *self.rules {
             return;
@@ -286,8 +289,8 @@ impl HealthChecks {
         }
     }
 
-    /// Starts checking an instance anew if it `has_new_check`, or waits for longer than its check allows. The earlier
-    /// verdicts no longer count, nor does that of a running probe.
+    /// Starts checking an instance anew if it `has_new_check`, or waits for longer than its check allows.
+    /// The earlier verdicts no longer count, nor does that of a running probe.
     fn restart_if_outdated(
         &mut self,
         now: Millis,

@@ -113,7 +113,8 @@ impl HealthChecks {
         UncheckedReport { members: self.ring.members.clone(), new, checked }
     }
 
-    /// Returns whether a target that is probed here has no verdict. A new one, as after a takeover, has none either.
+    /// Returns whether a target that is probed here has no verdict.
+    /// A new one, as after a takeover, has none either.
     fn awaits_verdicts(&self, service: ServiceView<'_>) -> bool {
         if self.unchecked.contains_key(service.key) {
             return true;

@@ -159,7 +159,8 @@ impl HealthChecks {
                 // Nothing is proposed, but the facts that readers see here are masked accordingly.
                 _ if is_cut_off => is_healthy = transition.unwrap_or(is_healthy),
                 Some(healthy) => {
-                    // A failure may lie in this member's network, but a new role is the target's own statement.
+                    // A failure may lie in this member's network, but a new role is the
+                    // target's own statement.
                     let is_doubtful = !healthy && !has_new_role;
                     let awaits_opinions =
                         is_doubtful && self.request_opinions(now, id, subject, &check, &state);

@@ -44,7 +44,13 @@ impl HealthChecks {
         let address = || subject.instance.address();
         match self.probes.update_warning(id, *outcome, check.profile.rise) {
             Some(true) => {
-                tracing::warn!(%service, address = address(), code, reason = message, "health check passed with a warning");
+                tracing::warn!(
+                    %service,
+                    address = address(),
+                    code,
+                    reason = message,
+                    "health check passed with a warning"
+                );
             }
             Some(false) => tracing::info!(%service, address = address(), "health check warning cleared"),
             None => {}

@@ -1,8 +1,8 @@
-//! A member whose initial load brought no complete data borrows the [last-known instances](crate::naming::last_known)
-//! of the members that saved theirs later than it did.
+//! A member whose initial load brought no complete data borrows the [last-known
+//! instances](crate::naming::last_known) of the members that saved theirs later than it did.
 //!
-//! It asks only after it has restored its own, and waits for a member that has not yet. Members that start together
-//! therefore never wait for each other in a circle.
+//! It asks only after it has restored its own, and waits for a member that has not yet.
+//! Members that start together therefore never wait for each other in a circle.
 
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, LoadPage};
 use crate::cluster::{DistroMessage, NodeId};

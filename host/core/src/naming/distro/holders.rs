@@ -1,4 +1,5 @@
-//! This member's knowledge of the *holder* of a connection: the member that its client is, or was, connected to.
+//! This member's knowledge of the *holder* of a connection: the member that its client is, or
+//! was, connected to.
 //!
 //! The instances of a connection whose holder is gone are [retained](crate::naming::retention).
 
@@ -26,8 +27,8 @@ impl Naming {
         self.start_scan(now, ScanJob::Close { writer: member, until: now + self.options.reconnect_grace });
     }
 
-    /// Returns how many publications a timer may handle now. While a serving member lags, it may lack the registrations
-    /// that replace them, so those are sent first.
+    /// Returns how many publications a timer may handle now.
+    /// While a serving member lags, it may lack the registrations that replace them, so those are sent first.
     pub(in crate::naming) fn cleanup_budget(&self) -> usize {
         let is_lagging = self.distro.as_ref().is_some_and(|distro| {
             distro
@@ -59,8 +60,8 @@ impl Naming {
         }
     }
 
-    /// Ends the suspicion of a publication whose holder has responded. That member is alive, so the expiry of its
-    /// connections restarts.
+    /// Ends the suspicion of a publication whose holder has responded.
+    /// That member is alive, so the expiry of its connections restarts.
     pub(super) fn confirm_connection(&mut self, now: Millis, key: &PublicationKey) {
         if let (Some(version), Some(distro)) = (self.retention.replacements.acquit(key), &mut self.distro) {
             distro.absent.entry(version.node).and_modify(|since| *since = now);
@@ -85,13 +86,15 @@ impl Naming {
         matches!(client, ClientId::Connection(_)) && !self.is_local(client)
     }
 
-    /// Returns whether a publication is that of a connection whose holder is down, is shutting down, or has restarted.
+    /// Returns whether a publication is that of a connection whose holder is down, is shutting down,
+    /// or has restarted.
     pub(in crate::naming) fn is_orphan(&self, key: &PublicationKey) -> bool {
         let is_closed = || self.distro.as_ref().is_some_and(|distro| distro.closed.contains_key(key));
         self.is_remote_or_ended(&key.client) && (self.is_holder_down(key) || is_closed())
     }
 
-    /// Returns whether the writer of a publication is not serving. That includes this node before its restart.
+    /// Returns whether the writer of a publication is not serving.
+    /// That includes this node before its restart.
     pub(in crate::naming) fn is_holder_down(&self, key: &PublicationKey) -> bool {
         let holder = self.live_version(key).zip(self.distro.as_ref());
         holder.is_some_and(|(version, distro)| !distro.view.is_serving(version.node))

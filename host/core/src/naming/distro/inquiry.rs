@@ -12,7 +12,8 @@ use crate::naming::registry::ContactSource;
 use crate::time::Millis;
 
 impl Naming {
-    /// Queues an inquiry about a publication that has been silent for `silent`. It is sent at the end of the tick.
+    /// Queues an inquiry about a publication that has been silent for `silent`.
+    /// It is sent at the end of the tick.
     pub(in crate::naming) fn inquire(&mut self, key: PublicationKey, silent: Millis) {
         if let Some(distro) = &mut self.distro {
             distro.inquiries.push((key, silent));

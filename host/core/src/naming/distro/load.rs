@@ -1,8 +1,9 @@
 //! Initial load: a starting node requests all data from one member after another, and serves once it has
 //! them.
 //!
-//! A member vouches for its data only if it is known to be current: not during a [`Gap`], nor for a restart hold after
-//! it. It then reports when it last had all data, so the starting node can tell whether its own saved lists are newer.
+//! A member vouches for its data only if it is known to be current: not during a [`Gap`], nor for a restart
+//! hold after it. It then reports when it last had all data, so the starting node can tell whether its own
+//! saved lists are newer.
 
 use super::record;
 use crate::cluster::fitness::Defect;
@@ -17,8 +18,8 @@ use std::collections::BTreeSet;
 pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
 /// Maximum repetitions of the request for one page. A starting node may not learn that a member is down.
 const MAX_RETRIES: u8 = 9;
-/// Number of pages that follow the requested one. A member that takes over the clients of this node is slow to respond,
-/// so the time of a load depends on its round trips.
+/// Number of pages that follow the requested one. A member that takes over the clients of this node is slow
+/// to respond, so the time of a load depends on its round trips.
 const READ_AHEAD: u8 = 7;
 /// A shorter interruption is no [`Gap`]. An election after the leader was killed takes less.
 const MIN_GAP: Millis = Millis::from_secs(2);
@@ -43,8 +44,8 @@ pub(super) enum InitialLoad {
     },
 }
 
-/// A period in which this member was frozen or had no quorum. It may have missed writes, whose members may have stopped
-/// before they could repeat them.
+/// A period in which this member was frozen or had no quorum.
+/// It may have missed writes, whose members may have stopped before they could repeat them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Gap {
     /// Its start in wall-clock time, which includes pauses.
@@ -93,8 +94,8 @@ impl Naming {
         }
     }
 
-    /// Continues a load that ended without complete data, if one of the `connected` members was not tried. They
-    /// need not be in the view yet.
+    /// Continues a load that ended without complete data, if one of the `connected` members was not tried.
+    /// They need not be in the view yet.
     pub fn resume_load(&mut self, now: Millis, connected: &[NodeId]) {
         let Some(distro) = self.distro.as_ref().filter(|distro| !distro.is_complete) else { return };
         let InitialLoad::Done { tried } = &distro.load else { return };
@@ -135,8 +136,9 @@ impl Naming {
         self.send(from, DistroMessage::load(None, None, READ_AHEAD));
     }
 
-    /// Tries the next member after a timeout. A member that still serves is asked again instead, if it has begun to
-    /// send or is the last such member: it may only be busy, and without its data this node would serve partial lists.
+    /// Tries the next member after a timeout. A member that still serves is asked again instead, if it has
+    /// begun to send or is the last such member: it may only be busy, and without its data this node would
+    /// serve partial lists.
     pub(super) fn load_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let InitialLoad::Loading { from, tried, after, until, retries } = &mut distro.load else { return };
@@ -152,7 +154,8 @@ impl Naming {
         if is_best_source && *retries < MAX_RETRIES {
             *until = now + LOAD_TIMEOUT;
             *retries = *retries + 1;
-            // If the first response is only late, two overlapping series of pages would each cause further requests.
+            // If the first response is only late, two overlapping series of pages would each
+            // cause further requests.
             let request = DistroMessage::load(after.clone(), None, 0);
             return self.send(from, request);
         }
@@ -179,8 +182,8 @@ impl Naming {
         }
     }
 
-    /// Sends a page of all data, and returns its last key if there are more. A node that found no member to load from
-    /// counts as complete once its providers have had time to return.
+    /// Sends a page of all data, and returns its last key if there are more. A node that found no member to
+    /// load from counts as complete once its providers have had time to return.
     fn send_page(
         &mut self,
         now: Millis,

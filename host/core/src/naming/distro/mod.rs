@@ -216,7 +216,8 @@ impl Naming {
         })
     }
 
-    /// Returns checksums of the ephemeral publications, or `None` on a standalone node and during the initial load.
+    /// Returns checksums of the ephemeral publications, or `None` on a standalone node and during
+    /// the initial load.
     pub fn ephemeral_checksums(&self) -> Option<Vec<u32>> {
         self.distro.as_ref().filter(|distro| distro.load.is_done()).map(|distro| distro.ledger.checksums())
     }

@@ -68,8 +68,8 @@ impl Naming {
         self.distro.as_ref().is_some_and(|distro| distro.scans.has_reassignment())
     }
 
-    /// Gives newly owned clients a full timeout, since their heartbeats went elsewhere. Those that are no longer owned
-    /// are handed over with the age of their last heartbeat.
+    /// Gives newly owned clients a full timeout, since their heartbeats went elsewhere.
+    /// Those that are no longer owned are handed over with the age of their last heartbeat.
     pub(super) fn reassign<'a>(
         &mut self,
         now: Millis,

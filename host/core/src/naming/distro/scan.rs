@@ -1,6 +1,7 @@
 //! Scans of all publications, a slice in each step.
 //!
-//! Publications may change between two slices. Every scan is repeated or backed by a timeout, so it may miss those.
+//! Publications may change between two slices.
+//! Every scan is repeated or backed by a timeout, so it may miss those.
 
 use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
@@ -56,8 +57,9 @@ impl ScanJob {
     }
 }
 
-/// The unfinished scans, each with the last key that it has seen. The first one runs. No round of anti-entropy or of
-/// cleanup starts before the previous one has ended, so only changes of the members add to the queue.
+/// The unfinished scans, each with the last key that it has seen. The first one runs. No round of
+/// anti-entropy or of cleanup starts before the previous one has ended, so only changes of the members add to
+/// the queue.
 #[derive(Debug, Default)]
 pub(super) struct Scans(VecDeque<(ScanJob, Option<PublicationKey>)>);
 
@@ -80,7 +82,8 @@ impl Scans {
 }
 
 impl Naming {
-    /// Queues a scan. If no other one runs, its first slice is handled at once, which completes it in a small registry.
+    /// Queues a scan.
+    /// If no other one runs, its first slice is handled at once, which completes it in a small registry.
     pub(super) fn start_scan(&mut self, now: Millis, job: ScanJob) {
         let Some(distro) = &mut self.distro else { return };
         distro.scans.0.push_back((job, None));

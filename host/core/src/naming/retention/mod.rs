@@ -1,7 +1,8 @@
 //! Decides how long an instance stays listed without a live client. `host/README.md` has the state diagram.
 //!
-//! Such an instance is *retained* while its client may return, or *copied* from another registry. It is stored as the
-//! publication of an ended connection, in the [saved lists](super::last_known), or as a [seed](super::seeds).
+//! Such an instance is *retained* while its client may return, or *copied* from another registry. It is
+//! stored as the publication of an ended connection, in the [saved lists](super::last_known), or as a
+//! [seed](super::seeds).
 //!
 //! - [`origin`] says which it is, and until when.
 //! - [`replacement`] ends it when a client registers or deregisters its address.
@@ -22,8 +23,8 @@ use crate::cluster::PublicationKey;
 use crate::ids::ClientId;
 use crate::time::Millis;
 
-/// Default time for which an instance is retained when it was not its client that ended the connection. The Python SDK
-/// registers again only every 30 s.
+/// Default time for which an instance is retained when it was not its client that ended the connection.
+/// The Python SDK registers again only every 30 s.
 pub const RECONNECT_GRACE: Millis = Millis::from_secs(45);
 
 /// The inputs of the rules of retention, apart from the instances.
@@ -46,8 +47,8 @@ impl Naming {
         }
     }
 
-    /// Ends a connection whose client is expected to register again, here or elsewhere. Its instances are retained
-    /// for the reconnect grace.
+    /// Ends a connection whose client is expected to register again, here or elsewhere.
+    /// Its instances are retained for the reconnect grace.
     pub fn retain_connection(&mut self, now: Millis, id: &ClientId) {
         let grace = self.options.reconnect_grace;
         let Some(client) = self.registry.clients.get_mut(id) else { return };
@@ -85,7 +86,12 @@ impl Naming {
     }
 
     pub(super) fn remove_retained(&mut self, now: Millis, key: &PublicationKey, reason: &str) {
-        tracing::info!(client = %key.client, service = %key.service, reason, "removed a retained registration");
+        tracing::info!(
+            client = %key.client,
+            service = %key.service,
+            reason,
+            "removed a retained registration"
+        );
         self.write_removal(now, key);
     }
 }

@@ -36,7 +36,8 @@ pub struct InstanceOrigin {
     pub kind: OriginKind,
     /// The registry that a copied instance comes from.
     pub source: Option<String>,
-    /// Time until it is removed. Null while its client or source keeps it listed, or if only another member knows.
+    /// Time until it is removed.
+    /// Null while its client or source keeps it listed, or if only another member knows.
     pub remaining_millis: Option<u64>,
 }
 
@@ -61,8 +62,8 @@ impl Origins {
 }
 
 impl Naming {
-    /// Returns the origins of the instances of `service`. Members do not tell each other which connections they retain,
-    /// so those of another member count as registered while it serves.
+    /// Returns the origins of the instances of `service`. Members do not tell each other which connections
+    /// they retain, so those of another member count as registered while it serves.
     pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
         let last_known = &self.registry.last_known;
         let mut origins = BTreeMap::new();

@@ -1,12 +1,12 @@
 //! Ends a retained or copied instance when a client registers or deregisters its address.
 //!
-//! A registration is listed at once, but is final only after [`SETTLING_TIME`]. If its connection ends earlier, the
-//! instance is retained: as the earlier publication if there is one, or else as that of the new connection. So a provider
-//! that keeps crashing right after it registers gains no time.
+//! A registration is listed at once, but is final only after [`SETTLING_TIME`]. If its connection ends
+//! earlier, the instance is retained: as the earlier publication if there is one, or else as that of the new
+//! connection. So a provider that keeps crashing right after it registers gains no time.
 //!
 //! A member that seems down may only be unreachable from here, and one that seems up may have restarted. So a
-//! publication first becomes a *suspect*, and is removed only if no member responds to the inquiries about it. If that
-//! was wrong, the member that holds the connection overrides the removal.
+//! publication first becomes a *suspect*, and is removed only if no member responds to the inquiries about
+//! it. If that was wrong, the member that holds the connection overrides the removal.
 
 use crate::cluster::{PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
@@ -16,16 +16,16 @@ use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-/// After an outage, the Java SDK may connect, register, and then abandon that connection for another. A connection
-/// that ends this soon after its return is therefore no sign that the provider has ended. The second connection usually
-/// takes under a second, and took 8 s in a JVM that was starved of CPU.
+/// After an outage, the Java SDK may connect, register, and then abandon that connection for another. A
+/// connection that ends this soon after its return is therefore no sign that the provider has ended. The
+/// second connection usually takes under a second, and took 8 s in a JVM that was starved of CPU.
 const SETTLING_TIME: Millis = Millis::from_secs(10);
 /// Number of unanswered inquiries after which a suspect is removed.
 const MAX_INQUIRIES: u8 = 3;
 /// Time that members have to respond to each inquiry.
 const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
-/// Maximum number of publications that one timer handles. A member can leave hundreds of thousands behind, which would
-/// block the registry for seconds and overflow the outboxes.
+/// Maximum number of publications that one timer handles. A member can leave hundreds of thousands behind,
+/// which would block the registry for seconds and overflow the outboxes.
 pub(in crate::naming) const MAX_REMOVALS_PER_ROUND: usize = 16_384;
 
 /// The replacements that are not final yet.
@@ -41,7 +41,8 @@ pub(in crate::naming) struct Replacements {
 }
 
 impl Replacements {
-    /// Returns whether there are more suspects than one round handles. Scans of all publications pause meanwhile.
+    /// Returns whether there are more suspects than one round handles.
+    /// Scans of all publications pause meanwhile.
     pub(in crate::naming) fn has_backlog(&self) -> bool {
         self.suspects.len() > MAX_REMOVALS_PER_ROUND
     }
@@ -105,7 +106,8 @@ impl Naming {
         }
     }
 
-    /// Suspects the publications of members that are down where a live client publishes the same instance, even if it registered first.
+    /// Suspects the publications of members that are down where a live client publishes the same instance,
+    /// even if it registered first.
     pub(in crate::naming) fn suspect_duplicates(&mut self, now: Millis, service: &ServiceKey) {
         for key in self.duplicates(now, service) {
             if self.is_holder_down(&key) {
@@ -114,7 +116,8 @@ impl Naming {
         }
     }
 
-    /// Returns the remote or ended publications in `service` that duplicate what live clients of this node publish.
+    /// Returns the remote or ended publications in `service` that duplicate what live clients of
+    /// this node publish.
     fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
         let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
         let mut live = HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new();
@@ -141,8 +144,8 @@ impl Naming {
         publications.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Removes what is retained at the addresses that `client` has deregistered: at once if their member is known to be gone, so
-    /// that the client reads its own write.
+    /// Removes what is retained at the addresses that `client` has deregistered: at once if their member is
+    /// known to be gone, so that the client reads its own write.
     pub(in crate::naming) fn end_retention_at(
         &mut self,
         now: Millis,
@@ -234,8 +237,9 @@ impl Naming {
         self.retention.replacements.suspects = suspects;
     }
 
-    /// Returns whether a live client of this node still replaces a publication. One that reconnects twice in a row does not,
-    /// and needs the publication until it registers again. `cache` has the replaced publications of the services seen in this round.
+    /// Returns whether a live client of this node still replaces a publication. One that reconnects twice in
+    /// a row does not, and needs the publication until it registers again. `cache` has the replaced
+    /// publications of the services seen in this round.
     fn is_still_replaced(
         &mut self,
         now: Millis,

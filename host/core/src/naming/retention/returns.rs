@@ -1,8 +1,8 @@
 //! Extends the wait for clients while they are still returning.
 //!
-//! Thousands of clients take longer than the [reconnect grace](crate::naming::NamingOptions::reconnect_grace) or the
-//! [restart hold](crate::naming::NamingOptions::restart_hold) to register again. So neither ends until no client has returned
-//! for a third of its length.
+//! Thousands of clients take longer than the [reconnect grace](crate::naming::NamingOptions::reconnect_grace)
+//! or the [restart hold](crate::naming::NamingOptions::restart_hold) to register again. So neither ends until
+//! no client has returned for a third of its length.
 
 use crate::cluster::PublicationKey;
 use crate::ids::ServiceKey;
@@ -12,8 +12,8 @@ use crate::naming::registry::{ContactSource, LastContact};
 use crate::time::Millis;
 use std::sync::Arc;
 
-/// Maximum extension of a reconnect grace, which a client that keeps being retained would otherwise extend forever. The
-/// restart hold needs none, because a last-known instance is replaced only once.
+/// Maximum extension of a reconnect grace, which a client that keeps being retained would otherwise extend
+/// forever. The restart hold needs none, because a last-known instance is replaced only once.
 const MAX_GRACE_EXTENSION: Millis = Millis::from_secs(600);
 
 /// Returns the time without a return after which a wait of this `length` may end.

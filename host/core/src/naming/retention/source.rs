@@ -1,17 +1,18 @@
 //! Keeps copied instances while their source is silent.
 //!
-//! A link that cannot read its source sends nothing, like one that has stopped. Neither says anything about the
-//! providers. So during a migration, the copies of a two-way link outlast their lifetime until the source is listed again,
-//! but at most for the [source grace](crate::naming::NamingOptions::source_grace).
+//! A link that cannot read its source sends nothing, like one that has stopped. Neither says anything about
+//! the providers. So during a migration, the copies of a two-way link outlast their lifetime until the source
+//! is listed again, but at most for the [source grace](crate::naming::NamingOptions::source_grace).
 
 use crate::naming::Naming;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Default time for which the instances of a silent source stay. As for saved lists, older addresses may have been
-/// reassigned.
+/// Default time for which the instances of a silent source stay.
+/// As for saved lists, older addresses may have been reassigned.
 pub const SOURCE_GRACE: Millis = Millis::from_secs(3_600);
-/// Time without a listing after which a source is silent: twice the longest pause between the rounds of a link.
+/// Time without a listing after which a source is silent: twice the longest pause between the rounds
+/// of a link.
 pub(super) const SILENT_AFTER: Millis = Millis::from_secs(60);
 /// A source may return from a silence empty. Its providers get this long to register again.
 const REFILL_TIME: Millis = Millis::from_secs(60);

@@ -9,7 +9,8 @@ use crate::config::{
 };
 use serde::{Deserialize, Serialize};
 
-/// An operation on a list of edits, each of another version. Their conditions refer to the state before the first.
+/// An operation on a list of edits, each of another version.
+/// Their conditions refer to the state before the first.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum ChangeCommand {
     /// Applies all edits, or none.
@@ -29,7 +30,8 @@ pub enum ChangeCommand {
         replaces: Vec<Box<str>>,
         /// The rows of ended proposals to remove, which keeps them bounded.
         forget: Vec<RowKey>,
-        /// Whether to store the bases of the edits. Release 0.5.0 would not, and all members need the same rows.
+        /// Whether to store the bases of the edits.
+        /// Release 0.5.0 would not, and all members need the same rows.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keeps_bases: bool,
     },

@@ -72,7 +72,8 @@ impl Api {
                         continue;
                     }
                 };
-                // Without authentication, Nacos fails every login. A request that needs one reports the error.
+                // Without authentication, Nacos fails every login.
+                // A request that needs one reports the error.
                 if let Err(error) = session.renew(None).await
                     && !is_open
                 {
@@ -109,7 +110,8 @@ impl Api {
             return Err(error);
         }
         Err(Error::Options(format!(
-            "the source is not a Nacos server ({}); use the port that clients use (8848), not that of the console",
+            "the source is not a Nacos server ({}); use the port that clients use (8848), not that of the \
+             console",
             statuses.join(", ")
         )))
     }

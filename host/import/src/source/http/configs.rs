@@ -24,8 +24,8 @@ const NOT_FOUND: i64 = 20004;
 pub struct Digest {
     /// The key.
     pub key: ConfigKey,
-    /// The MD5, if listed. Nacos 3 lists the stored one, which is wrong if its database was edited by hand. For
-    /// an [ambiguous](Version::is_ambiguous) key, it covers both contents.
+    /// The MD5, if listed. Nacos 3 lists the stored one, which is wrong if its database was edited by hand.
+    /// For an [ambiguous](Version::is_ambiguous) key, it covers both contents.
     pub md5: Option<Md5>,
     /// Time of the last change, if listed.
     pub modified: Option<Millis>,
@@ -102,8 +102,8 @@ pub(super) struct HistoryId {
 }
 
 impl Api {
-    /// Returns the source's names for a namespace. Before Nacos 3, the default namespace is the empty tenant, but
-    /// clients that are configured with `public` may use a tenant of that name.
+    /// Returns the source's names for a namespace. Before Nacos 3, the default namespace is the empty tenant,
+    /// but clients that are configured with `public` may use a tenant of that name.
     fn tenants<'a>(&self, namespace: &'a str) -> Vec<&'a str> {
         if namespace == PUBLIC && !self.is_v3 { vec!["", PUBLIC] } else { vec![namespace] }
     }
@@ -117,8 +117,8 @@ impl Api {
         tenants
     }
 
-    /// Returns the tenants that have a configuration, or all that are in use if it is new. A twin that nobody edits
-    /// would soon differ from its original.
+    /// Returns the tenants that have a configuration, or all that are in use if it is new.
+    /// A twin that nobody edits would soon differ from its original.
     pub(super) async fn tenants_to_write<'a>(&self, key: &'a ConfigKey) -> Result<Vec<&'a str>, Error> {
         let used = self.used_tenants(key);
         let mut owners = Vec::new();
@@ -216,7 +216,8 @@ impl Api {
         })
     }
 
-    /// Returns the content with this MD5 from the listing. Depending on its database, Nacos does not decrypt there.
+    /// Returns the content with this MD5 from the listing.
+    /// Depending on its database, Nacos does not decrypt there.
     async fn listed_content(
         &self,
         key: &ConfigKey,

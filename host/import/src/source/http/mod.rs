@@ -41,8 +41,8 @@ use std::sync::atomic::Ordering;
 /// Connection options for a server.
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
-    /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty. Several are servers of one
-    /// cluster, of which the next takes over when one fails.
+    /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty.
+    /// Several are servers of one cluster, of which the next takes over when one fails.
     pub urls: Vec<String>,
     /// User name and password.
     pub login: Option<(String, Secret)>,

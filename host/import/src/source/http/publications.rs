@@ -25,8 +25,8 @@ pub struct Publication<'a> {
 }
 
 impl Server {
-    /// Publishes a configuration, or deletes it if there is no `publication`. In the default namespace, it writes to
-    /// each tenant that has it, and a new one to each that is in use.
+    /// Publishes a configuration, or deletes it if there is no `publication`.
+    /// In the default namespace, it writes to each tenant that has it, and a new one to each that is in use.
     ///
     /// # Errors
     /// Returns an error if a request fails or is refused.

@@ -12,7 +12,8 @@ use serde_json::json;
 const BEAT_OK: [i64; 2] = [10200, 0];
 const BEAT_NOT_FOUND: [i64; 2] = [20404, 21003];
 
-/// The clients that have registered an address in a service. Unlike the list of instances, this is not cached.
+/// The clients that have registered an address in a service.
+/// Unlike the list of instances, this is not cached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Publishers {
     /// Whether a gRPC connection has.
@@ -89,7 +90,8 @@ impl Server {
         self.send_instance(Method::POST, self.instance_path(), instance, &form).await?.read(|_| Some(()))
     }
 
-    /// Replaces what operators have set for an instance with its values. Nacos cannot remove a weight or flag.
+    /// Replaces what operators have set for an instance with its values.
+    /// Nacos cannot remove a weight or flag.
     ///
     /// # Errors
     /// Returns an error if the request fails or is refused.

@@ -1,7 +1,8 @@
 //! Reads the services of a server again and again, with few requests.
 //!
-//! One listing per namespace shows all instances, but neither whether they are ephemeral nor the settings of their
-//! services. So a service is read in full when its instances change, and its settings when its turn comes.
+//! One listing per namespace shows all instances, but neither whether they are ephemeral nor the settings of
+//! their services. So a service is read in full when its instances change, and its settings when its turn
+//! comes.
 
 use super::Server;
 use super::naming::ServiceDetail;

@@ -164,7 +164,8 @@ impl Session {
         outcome
     }
 
-    /// Returns once a probe of `origin` gets no response in time. That tells a server that hangs from a slow request.
+    /// Returns once a probe of `origin` gets no response in time.
+    /// That tells a server that hangs from a slow request.
     async fn wait_for_silence(&self, origin: &str) {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -180,8 +181,8 @@ impl Session {
         self.call(Method::GET, path, query, &[], &[]).await
     }
 
-    /// Sends a request with `form` as its body. Errors repeat `query`, but never `form`. If the request is denied,
-    /// the token may have expired, so it logs in and repeats the request.
+    /// Sends a request with `form` as its body. Errors repeat `query`, but never `form`.
+    /// If the request is denied, the token may have expired, so it logs in and repeats the request.
     pub(super) async fn call(
         &self,
         method: Method,

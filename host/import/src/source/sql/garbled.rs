@@ -55,7 +55,8 @@ impl CodePage {
                 garbled.chars().map(encode).collect::<Option<_>>()?
             }
             Self::Standard(encoding) => {
-                // No character is longer in these code pages than in UTF-8. The encoder wants some spare room.
+                // No character is longer in these code pages than in UTF-8. The encoder wants
+                // some spare room.
                 let mut bytes = Vec::with_capacity(garbled.len() + 4);
                 let (result, _) = encoding
                     .new_encoder()
@@ -93,8 +94,8 @@ impl EncodingEvidence {
         self.proof = found.map(|(number, _)| (line, *number));
     }
 
-    /// Fails if an MD5 proves that the text is garbled. A decoding that has lost bytes leaves no proof, so a dump
-    /// in UTF-16, which no dump tool writes, also fails unless an MD5 confirms its text.
+    /// Fails if an MD5 proves that the text is garbled. A decoding that has lost bytes leaves no proof, so a
+    /// dump in UTF-16, which no dump tool writes, also fails unless an MD5 confirms its text.
     pub(super) fn check(&self, is_utf16: bool) -> Result<(), Error> {
         if let Some((line, number)) = self.proof {
             let reason = format!(
@@ -104,8 +105,8 @@ impl EncodingEvidence {
         }
         let Some(line) = self.mismatch.filter(|_| is_utf16 && !self.has_match) else { return Ok(()) };
         let reason = format!(
-            "the text is probably garbled: the dump was saved as UTF-16, and no content with characters outside \
-             of ASCII matches its MD5. {ADVICE}"
+            "the text is probably garbled: the dump was saved as UTF-16, and no content with characters \
+             outside of ASCII matches its MD5. {ADVICE}"
         );
         Err(Error::at(line, reason))
     }

@@ -65,8 +65,8 @@ pub(super) fn detect(
     if !first.is_refuted && second_result.is_err() {
         return Ok(first);
     }
-    let reason = "cannot tell whether a backslash starts an escape sequence; pass `--dialect mysql` if the dump \
-                  is for MySQL or MariaDB, or else `--dialect standard`";
+    let reason = "cannot tell whether a backslash starts an escape sequence; pass `--dialect mysql` if the \
+                  dump is for MySQL or MariaDB, or else `--dialect standard`";
     Err(Error::at(first.depends_at.unwrap_or(1), reason))
 }
 

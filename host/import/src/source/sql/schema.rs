@@ -77,8 +77,8 @@ pub(super) static TAGS: Schema = Schema {
 
 pub(super) static HISTORY: Schema = Schema {
     name: "his_config_info",
-    columns: names!(id nid data_id group_id app_name content md5 gmt_create gmt_modified src_user src_ip op_type
-        tenant_id encrypted_data_key publish_type gray_name ext_info),
+    columns: names!(id nid data_id group_id app_name content md5 gmt_create gmt_modified src_user src_ip
+        op_type tenant_id encrypted_data_key publish_type gray_name ext_info),
     older_widths: &[13, 14],
     required: names!(data_id),
     ..EMPTY

@@ -70,7 +70,8 @@ impl Lexer<'_> {
         self.token != Token::Word || self.is_any(&["work", "transaction", "isolation", "read"])
     }
 
-    /// Skips the words after `CREATE` up to `TABLE`, or a routine up to its body. Returns whether that is a block.
+    /// Skips the words after `CREATE` up to `TABLE`, or a routine up to its body.
+    /// Returns whether that is a block.
     pub(super) fn skip_to_block(&mut self) -> Result<bool, Error> {
         self.skip_words(&["or", "replace", "unlogged", "editionable", "noneditionable"])?;
         if !self.is_any(&["trigger", "procedure", "function", "package"]) {

@@ -81,7 +81,8 @@ impl Zone {
     }
 }
 
-/// Rewrites a time in one of Oracle's formats, such as `DD-MON-RR HH.MI.SSXFF AM`, so that the year comes first.
+/// Rewrites a time in one of Oracle's formats, such as `DD-MON-RR HH.MI.SSXFF AM`, so that the
+/// year comes first.
 pub(super) fn reorder(text: &[u8], format: &[u8]) -> Option<String> {
     const MONTHS: [&str; 12] =
         ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];

@@ -118,7 +118,8 @@ impl Lexer<'_> {
             let is_concatenation = operator == b'|' && self.eat(b'|')? && !self.hints.mysql;
             let mut next = self.operand()?;
             value.syntax = match (value.syntax, next.syntax) {
-                // The dialect is chosen at the first backslash, so the later one also suits the earlier string.
+                // The dialect is chosen at the first backslash, so the later one also suits
+                // the earlier string.
                 (Syntax::Quoted(b'\'', _), Syntax::Quoted(b'\'', _)) if is_concatenation => next.syntax,
                 _ => Syntax::Expression,
             };

@@ -120,7 +120,8 @@ impl Value {
             Syntax::Copy => unescape(raw, b'\\', postgres_escape),
         };
         String::from_utf8(bytes.ok_or("has an invalid escape sequence or hexadecimal digit")?).map_err(|_| {
-            "is not valid UTF-8; convert the file, for example with `iconv -f GBK -t UTF-8`, or dump again as UTF-8"
+            "is not valid UTF-8; convert the file, for example with `iconv -f GBK -t UTF-8`, or dump again \
+             as UTF-8"
         })
     }
 }

@@ -80,7 +80,8 @@ pub struct Connection {
     pub id: ArcStr,
     /// The peer's socket address.
     pub remote: SocketAddr,
-    /// The peer's IP address as a string, for limits, the audit log and the history. See also [`Connection::client_ip`].
+    /// The peer's IP address as a string, for limits, the audit log and the history.
+    /// See also [`Connection::client_ip`].
     pub ip: ArcStr,
     /// The port that accepted it.
     pub source: ConnectionSource,
@@ -138,8 +139,9 @@ impl Connection {
         }
     }
 
-    /// Returns the address by which beta releases, filters and lists know the client: behind a trusted proxy the one that it
-    /// states, otherwise the peer's. A client can state any address, so never base a limit or a permission on this.
+    /// Returns the address by which beta releases, filters and lists know the client: behind a trusted proxy
+    /// the one that it states, otherwise the peer's. A client can state any address, so never base a limit or
+    /// a permission on this.
     pub fn client_ip(&self) -> &ArcStr {
         self.stated_ip.get().unwrap_or(&self.ip)
     }
@@ -162,8 +164,9 @@ impl Connection {
         self.close.cancel();
     }
 
-    /// Returns whether a trusted proxy, rather than the client, seems to have ended this closed connection. That takes a
-    /// moment to tell, so it is false at once for a connection whose instances do not depend on it.
+    /// Returns whether a trusted proxy, rather than the client, seems to have ended this closed connection.
+    /// That takes a moment to tell, so it is false at once for a connection whose instances do not depend on
+    /// it.
     pub(super) async fn ended_with_proxy(&self) -> bool {
         let Some(relayed) = self.relayed.lock().take() else { return false };
         let is_undecided =
@@ -331,7 +334,8 @@ impl Connection {
         self.moving.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether the client is expected to reconnect, so that the end of this connection is no sign of its death.
+    /// Returns whether the client is expected to reconnect, so that the end of this connection is no sign
+    /// of its death.
     pub fn is_moving(&self) -> bool {
         self.moving.load(Ordering::Relaxed)
     }

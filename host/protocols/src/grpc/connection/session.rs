@@ -61,8 +61,8 @@ impl ConnectionSession {
         self.stated_address.get_or_init(|| address);
     }
 
-    /// Returns the address at which to look for a renewal of `login`. A proxy passes on the client's address with its HTTP
-    /// login, but not with this connection.
+    /// Returns the address at which to look for a renewal of `login`.
+    /// A proxy passes on the client's address with its HTTP login, but not with this connection.
     fn renewal_address(&self, authenticator: &dyn Authenticator, login: Option<&Login>) -> IpAddr {
         let has_expired =
             |login| authenticator.resume(login, self.address).err() == Some(LoginEnded::Expired);
@@ -130,7 +130,8 @@ impl ConnectionSession {
         }
         let is_worthwhile = match self.login_ended() {
             None => true,
-            // A refusal shows that the client has no valid token yet, so it would lose the instances that it has.
+            // A refusal shows that the client has no valid token yet, so it would lose the instances
+            // that it has.
             Some(LoginEnded::Expired) => missed_push,
             Some(LoginEnded::Revoked) => false,
         };

@@ -41,19 +41,21 @@ pub struct IdentityClaim {
 pub enum IdentityRejection {
     /// Another running node has the same id.
     #[error(
-        "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
-         nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
-         restart this one if it is the original. Do not delete either directory"
+        "another running node has the same member id, so one of the two data directories is a copy (or both \
+         were standalone nodes with the same node.id). Find the other node with `muster status`, stop the \
+         one that runs on the copy, and restart this one if it is the original. Do not delete either \
+         directory"
     )]
     #[serde(rename = "taken")]
     DuplicateId,
     /// The data directory is older than peers have seen it.
     #[error(
-        "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
-         back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
-         lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
-         an empty one. Without such a leader keep it, since it may hold the last copy of the data, and see \
-         \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual"
+        "this data directory is older than what the other members have seen of it (a copy, or a disk that \
+         was set back), so that it would forget acknowledged writes. Restart the node with its newest data \
+         directory. If that is lost, and `muster status` shows a leader among the other members, move this \
+         one aside and start the node with an empty one. Without such a leader keep it, since it may hold \
+         the last copy of the data, and see \"Recover from the loss of a quorum\" in \"Backup and recovery\" \
+         in the manual"
     )]
     Outdated,
     /// The member was removed.

@@ -10,8 +10,8 @@
 //! Only the response to a new ping proves liveness: the network may still deliver traffic of a killed
 //! process.
 //!
-//! A rejected member does not participate (see [`IdentityRejection`]) until every peer that rejected it accepts it.
-//! Peers persist their evidence, so a copy stays rejected after the original stops.
+//! A rejected member does not participate (see [`IdentityRejection`]) until every peer that rejected it
+//! accepts it. Peers persist their evidence, so a copy stays rejected after the original stops.
 //!
 //! A rollback goes undetected if every member that saw the later state is down too.
 
@@ -212,7 +212,8 @@ impl IdentityRegistry {
         })
     }
 
-    /// Returns the command level in the latest claim of `node`. A new leader cannot ask a member that is down.
+    /// Returns the command level in the latest claim of `node`.
+    /// A new leader cannot ask a member that is down.
     pub(crate) fn claimed_level(&self, node: NodeId) -> Option<u32> {
         self.peers().get(&node)?.record.level
     }

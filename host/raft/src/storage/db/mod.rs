@@ -179,7 +179,8 @@ impl Db {
         }
     }
 
-    /// Adds the name of the file to `error`. Every failed transaction passes here, so this is where corruption is recorded.
+    /// Adds the name of the file to `error`.
+    /// Every failed transaction passes here, so this is where corruption is recorded.
     pub(crate) fn annotate(&self, error: TxnError) -> DbError {
         let path = self.path_text();
         let error = match error {

@@ -20,7 +20,8 @@ const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
 const MAX_GENERATED_NODE_ID: u64 = 1 << 53;
 
 impl Db {
-    /// Opens the file at `path`, or creates it. All page checksums are verified before anything is read or written.
+    /// Opens the file at `path`, or creates it.
+    /// All page checksums are verified before anything is read or written.
     ///
     /// Returns the id of its owner, which must be `node` if that is given.
     pub(crate) fn open(path: &Path, node: Option<u64>) -> Result<(Self, u64), OpenError> {

@@ -1,8 +1,9 @@
 //! A copy, outside the data file, of the number of its durable commits.
 //!
-//! After a crash redb rolls back the newest commit if its checksums are wrong, assuming that it was torn. If that commit was
-//! complete and was damaged later, an acknowledged write would vanish unnoticed. The copy tells the two cases apart: it is updated
-//! after each durable commit. It is never synced, so a power cut can leave it behind the data file, but never ahead.
+//! After a crash redb rolls back the newest commit if its checksums are wrong, assuming that it was torn. If
+//! that commit was complete and was damaged later, an acknowledged write would vanish unnoticed. The copy
+//! tells the two cases apart: it is updated after each durable commit. It is never synced, so a power cut can
+//! leave it behind the data file, but never ahead.
 
 use super::sibling;
 use std::fs::{self, File};

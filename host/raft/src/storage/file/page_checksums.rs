@@ -1,9 +1,10 @@
 //! In-memory checksums of the pages of an open data file.
 //!
-//! redb verifies its checksums only when the file is opened, and trusts what it reads afterwards. Checksums of values do not cover
-//! the B-tree around them: a damaged key or child pointer makes a row look missing or outdated, or makes redb panic. So the CRC-32
-//! of each page is kept from when it is written, or first read by redb's integrity check, and every later read is compared with
-//! it. This takes 1 MiB of memory per GiB of data file.
+//! redb verifies its checksums only when the file is opened, and trusts what it reads afterwards. Checksums
+//! of values do not cover the B-tree around them: a damaged key or child pointer makes a row look missing or
+//! outdated, or makes redb panic. So the CRC-32 of each page is kept from when it is written, or first read
+//! by redb's integrity check, and every later read is compared with it. This takes 1 MiB of memory per GiB of
+//! data file.
 
 use super::{PAGE, page_spans};
 use parking_lot::{Mutex, MutexGuard};
@@ -75,7 +76,8 @@ fn index(page: u64) -> usize {
     usize::try_from(page).unwrap_or(usize::MAX)
 }
 
-/// Yields each page that `data` touches, with its checksum if `data` covers all of it. redb accesses only its header in part.
+/// Yields each page that `data` touches, with its checksum if `data` covers all of it. redb accesses only its
+/// header in part.
 fn checksums(offset: u64, data: &[u8]) -> impl Iterator<Item = (u64, Option<NonZeroU32>)> {
     page_spans(offset, data.len()).map(move |(page, _, at, length)| {
         let sum = || NonZeroU32::new(crc32fast::hash(&data[at..at + length])).unwrap_or(NonZeroU32::MIN);

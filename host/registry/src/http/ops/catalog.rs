@@ -45,7 +45,8 @@ fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
 /// Returns a page of the services of a namespace that match the name parameters (N143).
 ///
 /// # Errors
-/// A name parameter is not a valid pattern, the node is too busy to search, or its instances are not up to date.
+/// A name parameter is not a valid pattern, the node is too busy to search, or its instances are not
+/// up to date.
 pub(crate) async fn services(
     call: &Call<'_>,
     page: PageRequest,

@@ -54,8 +54,8 @@ impl From<CheckerError> for ApiError {
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
 ///
 /// # Errors
-/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and 403
-/// for privileged settings from a caller who is not an administrator.
+/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and
+/// 403 for privileged settings from a caller who is not an administrator.
 pub(crate) async fn parse(
     call: &Call<'_>,
     text: &str,
@@ -93,7 +93,8 @@ pub(crate) async fn parse(
     Ok(checker)
 }
 
-/// Checks that the caller may replace the `stored` checker by the `previous` one, which was validated when it was set.
+/// Checks that the caller may replace the `stored` checker by the `previous` one, which was validated when
+/// it was set.
 pub(crate) async fn authorize_undo(
     call: &Call<'_>,
     previous: &CheckerSettings,

@@ -37,8 +37,8 @@ pub(super) async fn authorize(
     Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
 }
 
-/// Returns whether the caller is an administrator, a key that imports, or a local program while no administrator exists.
-/// The route itself may be open to anonymous clients.
+/// Returns whether the caller is an administrator, a key that imports, or a local program while no
+/// administrator exists. The route itself may be open to anonymous clients.
 pub(super) async fn is_administrator(call: &Call<'_>) -> bool {
     call.identify().await.is_ok_and(|principal| match principal.account {
         Some(account) => {
@@ -68,8 +68,8 @@ pub(super) fn warn_of_literal_secrets(
             let plugin = &descriptor.name;
             tracing::warn!(
                 "health checker {plugin}: a literal {key} is stored as plain text in the data directory and \
-                 in backups; define it in [secrets], add its name to secrets in [plugins.grants.{plugin}], and \
-                 set {key} to \"secret:NAME\""
+                 in backups; define it in [secrets], add its name to secrets in [plugins.grants.{plugin}], \
+                 and set {key} to \"secret:NAME\""
             );
         }
     }

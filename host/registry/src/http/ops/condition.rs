@@ -1,7 +1,8 @@
 //! Conditional changes of a service's settings.
 //!
-//! The condition is checked against the latest committed state before the change is proposed. Conditional changes at
-//! one member exclude each other; two that reach different members within one round of replication can both pass.
+//! The condition is checked against the latest committed state before the change is proposed. Conditional
+//! changes at one member exclude each other; two that reach different members within one round of replication
+//! can both pass.
 
 use super::checker;
 use crate::http::call::Call;
@@ -26,7 +27,8 @@ pub(crate) fn version(plugins: &PluginHost, stored: &ServiceMetadata) -> String 
     format!("{:016x}", hash(all.to_string().as_bytes()))
 }
 
-/// Checks the parameter `expectedVersion`, if there is one. The guard must be held until the change is committed.
+/// Checks the parameter `expectedVersion`, if there is one.
+/// The guard must be held until the change is committed.
 pub(super) async fn check<'a>(
     call: &'a Call<'_>,
     service: &ServiceKey,

@@ -79,8 +79,9 @@ pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
     // What an ended connection left behind is being removed.
     for id in publishers.await? {
         if client::connection(call.app, &id).await.value.is_some() {
-            let text = "the instance was not deregistered, because a running client registers it over gRPC; stop the \
-                        client, or hide the instance with enabled=false or `muster instance disable`";
+            let text = "the instance was not deregistered, because a running client registers it over gRPC; \
+                        stop the client, or hide the instance with enabled=false or \
+                        `muster instance disable`";
             return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
         }
     }

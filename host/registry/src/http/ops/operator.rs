@@ -37,8 +37,8 @@ pub(crate) async fn set_switch(call: &Call<'_>) -> HttpResult {
     })
 }
 
-/// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173). The number is that of the
-/// instances that this node is responsible for.
+/// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173).
+/// The number is that of the instances that this node is responsible for.
 async fn statistics(call: &Call<'_>) -> Result<(NamingMetrics, Option<usize>), ApiError> {
     let status = call.app.status.effective(&call.app.naming.switches()).as_str().to_owned();
     if is_true(call.params.or("onlyStatus", "true")) {

@@ -96,7 +96,8 @@ pub(crate) struct ServiceDetail {
 }
 
 impl ServiceDetail {
-    /// Converts it to the format of v2 and v3. `hosts` is called for each cluster, in the order of their names.
+    /// Converts it to the format of v2 and v3. `hosts` is called for each cluster, in the order
+    /// of their names.
     pub(crate) fn into_nacos<H>(self, mut hosts: impl FnMut() -> H) -> NacosServiceClusters<H> {
         let clusters = self.clusters.into_iter().map(|ClusterDetail { name, settings, checker }| {
             let view = NacosCluster {

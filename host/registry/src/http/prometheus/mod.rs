@@ -98,7 +98,8 @@ async fn discover(call: &Call<'_>) -> HttpResult {
     let count = groups.count();
     if count == 0 && awaits_registrations(call).await? {
         return Err(ApiError::unavailable(
-            &"this node has just started and no ephemeral instance has registered yet; see naming.restart-hold",
+            &"this node has just started and no ephemeral instance has registered yet; see \
+              naming.restart-hold",
         ));
     }
     long_reply::json(call, count, groups).await

@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 const MAX_INSTANCES: usize = 100;
 const MAX_APPLICATIONS: usize = 20;
 
-/// Describes the problem that `summary` has had `since`, or returns `None` if the service was removed meanwhile.
+/// Describes the problem that `summary` has had `since`, or returns `None` if the service
+/// was removed meanwhile.
 ///
 /// # Errors
 /// Fails if the node is overloaded or shutting down.

@@ -42,8 +42,8 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
     checks.filter(|check| is_probed(snapshot, check)).map(|check| check.settings.checker.kind).collect()
 }
 
-/// Returns the services that the caller may read in `namespaceId`, or in all namespaces, sorted. With `address`, only
-/// those that have an instance whose `ip:port` contains it.
+/// Returns the services that the caller may read in `namespaceId`, or in all namespaces, sorted.
+/// With `address`, only those that have an instance whose `ip:port` contains it.
 ///
 /// # Errors
 /// Fails if the node is overloaded or shutting down.

@@ -34,7 +34,8 @@ async fn metrics(call: &Call<'_>) -> HttpResult {
     reply::json(&ops::metrics(call).await?)
 }
 
-/// `distro/server` takes a service or an address. A standalone node is responsible for everything and needs neither.
+/// `distro/server` takes a service or an address.
+/// A standalone node is responsible for everything and needs neither.
 async fn responsible(call: &Call<'_>) -> HttpResult {
     if call.app.peers.is_standalone() {
         return reply::json(&json!({ "responsibleServer": call.app.members.address() }));

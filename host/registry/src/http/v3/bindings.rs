@@ -31,7 +31,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
     route!(table, V3, UndoCheckBinding => async undo);
 }
 
-/// Only a wildcard of a permission matches a `*` in these names, so a permission that matches covers the whole scope.
+/// Only a wildcard of a permission matches a `*` in these names, so a permission that matches covers
+/// the whole scope.
 fn resource(scope: &BindingScope) -> ResourceRef<'_> {
     ResourceRef {
         kind: ResourceKind::Services,
@@ -69,8 +70,8 @@ async fn begin(call: &Call<'_>, scope: &BindingScope) -> Result<Option<StoredBin
     call.app.naming.read_barrier().await?;
     if !call.app.naming.all_members_support(MAX_COMMAND_LEVEL) {
         return Err(ApiError::illegal(format!(
-            "check bindings need a release after {PREVIOUS_RELEASE} on all members; upgrade or start the others, \
-             and see `muster status`"
+            "check bindings need a release after {PREVIOUS_RELEASE} on all members; upgrade or start the \
+             others, and see `muster status`"
         )));
     }
     Ok(call.app.published().check_rules().binding(scope).cloned())

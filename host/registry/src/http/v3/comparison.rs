@@ -14,7 +14,8 @@ use muster_core::service::CheckerSettings;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Number of concurrent probes. It is the default of `health.max-in-flight-per-host`, as all may go to one host.
+/// Number of concurrent probes.
+/// It is the default of `health.max-in-flight-per-host`, as all may go to one host.
 const CONCURRENCY: usize = 32;
 
 /// An instance, with its service and the position of that in the result.

@@ -1,4 +1,5 @@
-//! `/v3/admin/muster/import/instance`: the persistent instances that `muster import` copies from another registry.
+//! `/v3/admin/muster/import/instance`: the persistent instances that `muster import` copies
+//! from another registry.
 
 use crate::http::call::Call;
 use crate::http::errors::invalid_instance;

@@ -50,7 +50,8 @@ async fn label(
     }
     if labels.iter().any(|(name, value)| name.is_empty() || is_long(name) || is_long(value)) {
         let text = format!(
-            "labels: names must not be empty, and names and values are limited to {MAX_LABEL_CHARS} characters"
+            "labels: names must not be empty, and names and values are limited to {MAX_LABEL_CHARS} \
+             characters"
         );
         return Err(ApiError::illegal(text));
     }

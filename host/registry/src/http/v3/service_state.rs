@@ -150,7 +150,8 @@ async fn undo_check(call: &Call<'_>) -> HttpResult {
         Some(None) => call.app.naming.remove_cluster(key, cluster).await?,
         None => {
             return Err(ApiError::illegal(format!(
-                "no change of the check of cluster {cluster} is recorded; for a binding, use `muster check undo`"
+                "no change of the check of cluster {cluster} is recorded; for a binding, use \
+                 `muster check undo`"
             )));
         }
     }

@@ -1,7 +1,8 @@
-//! `/v3/admin/muster/services/test-check`: runs a checker once against a registered instance, without saving it.
+//! `/v3/admin/muster/services/test-check`: runs a checker once against a registered instance,
+//! without saving it.
 //!
-//! The checker is parsed as if it were saved, and probed like any other, so it can do nothing that saving it could
-//! not.
+//! The checker is parsed as if it were saved, and probed like any other, so it can do nothing that saving
+//! it could not.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;

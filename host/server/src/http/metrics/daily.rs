@@ -1,6 +1,7 @@
 //! Counts since local midnight, when Nacos resets some of its gauges.
 //!
-//! They are derived from running totals at each scrape, so a day begins with the last scrape of the day before.
+//! They are derived from running totals at each scrape, so a day begins with the last scrape of
+//! the day before.
 
 use jiff::Timestamp;
 use jiff::civil::Date;

@@ -1,7 +1,8 @@
 //! Nacos's metric names, for its dashboards and for existing alerts. Source: Nacos `MetricsMonitor` of the
 //! modules config, naming and core.
 //!
-//! A series without a counterpart in Muster, such as those of the JVM, is omitted rather than reported as zero.
+//! A series without a counterpart in Muster, such as those of the JVM, is omitted rather than
+//! reported as zero.
 
 use super::all;
 use super::daily::DailyCounts;

@@ -94,7 +94,8 @@ impl Scrape {
         Samples { family: self.families.last_mut(), metric }
     }
 
-    /// Starts a metric under a former name. Its samples are dropped if the scraper asked for current names only.
+    /// Starts a metric under a former name.
+    /// Its samples are dropped if the scraper asked for current names only.
     pub(super) fn former(&mut self, metric: &'static Metric) -> Samples<'_> {
         if self.former { self.metric(metric) } else { Samples { family: None, metric } }
     }

@@ -32,8 +32,8 @@ fn silent_source(members: &[MemberReport]) -> Option<CodedFinding> {
     Some(CodedFinding {
         code: "migration-source-silent".into(),
         what: format!(
-            "Nacos has not been read for {elapsed} s, so the instances that are copied from it may be outdated; \
-             they are kept for another {remaining} s"
+            "Nacos has not been read for {elapsed} s, so the instances that are copied from it may be \
+             outdated; they are kept for another {remaining} s"
         ),
         advice: "start Nacos and the link, or move their providers to Muster; see `muster migration status`"
             .into(),
@@ -85,7 +85,8 @@ pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummar
             conflicts > 0,
             "conflicts",
             format!(
-                "configurations that were changed in {} although {writable} is the writable side: {conflicts}",
+                "configurations that were changed in {} although {writable} is the writable side: \
+                 {conflicts}",
                 writable.other()
             ),
             "see `muster migration status`",

@@ -10,8 +10,8 @@ use muster_core::config::ConfigKey;
 use muster_core::naming::ServiceStatus;
 use std::collections::BTreeMap;
 
-/// Returns the problem of a service, if it has one. `since` is when it got into its state; an empty service has
-/// such a time only if it was seen to lose its instances.
+/// Returns the problem of a service, if it has one. `since` is when it got into its state; an empty service
+/// has such a time only if it was seen to lose its instances.
 pub(crate) fn of_service(
     service: &ServiceSummary,
     since: impl FnOnce() -> Option<Millis>,
@@ -115,8 +115,14 @@ pub(crate) fn of_configs(
         let [namespace_id, group_name, data_id] =
             [key.namespace(), key.group(), key.data_id()].map(str::to_owned);
         let finding = Finding::new(
-            format!("the configuration {namespace_id}/{group_name}/{data_id} is out of date on {listeners} of its listeners"),
-            format!("find them with `muster explain config {}`", shell::select(&namespace_id, &group_name, &data_id)),
+            format!(
+                "the configuration {namespace_id}/{group_name}/{data_id} is out of date on {listeners} \
+                     of its listeners"
+            ),
+            format!(
+                "find them with `muster explain config {}`",
+                shell::select(&namespace_id, &group_name, &data_id)
+            ),
         );
         let subject = Subject::Config { namespace_id, group_name, data_id, listeners };
         Problem::new(Code::ConfigStale, subject, vec![finding]).with_since(Some(since))

@@ -29,8 +29,8 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
     let (code, advice) = match topic {
         Topic::MemberList => (
             Code::MemberListDiffers,
-            "give every member the same list, and check that its names resolve correctly on each; `muster lookup show` \
-             has the lists",
+            "give every member the same list, and check that its names resolve correctly on each; \
+             `muster lookup show` has the lists",
         ),
         Topic::Contact => (
             Code::MemberUnreachable,
@@ -42,18 +42,21 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
         ),
         Topic::DurableData => (
             Code::MemberBehind,
-            "it serves old configurations and credentials; check its disk, its log and its connection to the leader",
+            "it serves old configurations and credentials; check its disk, its log and its connection to \
+             the leader",
         ),
         Topic::EphemeralData => (
             Code::InstancesDiffer,
-            "check its connections, its clock and its log; if they are in order, restart it, which loads all instances again",
+            "check its connections, its clock and its log; if they are in order, restart it, which loads all \
+             instances again",
         ),
         Topic::Clock => {
             (Code::ClockDiffers, "synchronise the system clocks, for example with NTP; no restart is needed")
         }
         Topic::LastKnown => (
             Code::LastKnownDiffer,
-            "wait: they are removed when their providers register, or when the restart hold or the import ends",
+            "wait: they are removed when their providers register, or when the restart hold or the \
+             import ends",
         ),
         Topic::Plugins => (
             Code::PluginsDiffer,
@@ -61,7 +64,8 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
         ),
         Topic::Settings => (
             Code::SettingsDiffer,
-            "unless a rolling change is in progress, give every member the same values, and reload or restart those that you change",
+            "unless a rolling change is in progress, give every member the same values, and reload or \
+             restart those that you change",
         ),
         Topic::Unknown => (Code::MemberUnknown, "check its load, its network and its log"),
     };

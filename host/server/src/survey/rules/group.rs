@@ -51,11 +51,14 @@ fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember)
         survey.members.iter().any(|member| raft_address(&member.listed.ip, member.listed.port) == *address);
     if is_replaced && !survey.quorum().available {
         let what = format!("{id} belongs to the Raft group, but the node at {address} runs without its data");
-        let advice = "start it with its data directory; if that is lost, see \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual";
+        let advice = "start it with its data directory; if that is lost, see \
+                      \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual";
         return Problem::of_member(Code::MemberUnlisted, address, what, advice);
     }
     let advice = if survey.comparison.reached.contains(&NodeId(*id)) {
-        "other members are in contact with it: add it to this member's list, and check that its name resolves correctly".into()
+        "other members are in contact with it: add it to this member's list, and check that its name \
+         resolves correctly"
+            .into()
     } else if survey.quorum().available {
         format!("if it is permanently lost, remove it: muster raft remove {id}")
     } else {

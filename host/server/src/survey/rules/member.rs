@@ -81,11 +81,14 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     let advice = if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
         format!("{START}; if it runs, check the network between it and this member")
     } else if survey.quorum().available && is_outside_group {
-        "it is not in the Raft group: start it with an empty data directory, or remove it from the member list".into()
+        "it is not in the Raft group: start it with an empty data directory, or remove it from the \
+         member list"
+            .into()
     } else if survey.quorum().available {
         let id = member.listed.id.map_or_else(|| "MEMBER".to_owned(), |id| id.0.to_string());
         format!(
-            "{START}; if it is permanently lost, remove it from the member list and run `muster raft remove {id}`"
+            "{START}; if it is permanently lost, remove it from the member list and run \
+             `muster raft remove {id}`"
         )
     } else {
         format!("{START}; no member can be removed until there is a quorum again")
@@ -130,17 +133,18 @@ fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<P
 /// Describes failing durable writes. Members report the reason as text, which varies by release.
 pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str) -> Finding {
     let advice = if reason.starts_with("no room") {
-        "free space on the disk, or delete configurations, which works on a full disk; writes resume automatically"
+        "free space on the disk, or delete configurations, which works on a full disk; writes resume \
+         automatically"
     } else if !["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
         "check the logs of these members"
     } else if survey.quorum().available {
         "other members accept writes; check the network between this one and the leader"
     } else if survey.members.iter().any(|member| member.advice.is_some()) {
-        "repair the members that are not connected, as described below; if their newest data is lost, see \"Recover \
-         from the loss of a quorum\" in \"Backup and recovery\" in the manual"
+        "repair the members that are not connected, as described below; if their newest data is lost, see \
+         \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual"
     } else {
-        "start the members that are down, or repair the network to them; only if the quorum is permanently lost, run \
-         `muster raft recover` on one remaining member"
+        "start the members that are down, or repair the network to them; only if the quorum is permanently \
+         lost, run `muster raft recover` on one remaining member"
     };
     Finding::new(format!("durable writes fail through {members}: {reason}"), advice)
 }
@@ -177,7 +181,8 @@ fn disk(name: &str, status: &StatusReport) -> Option<Problem> {
             Code::DataFileMissing,
             name,
             format!("the data file of {name} was deleted; its data is lost when the process exits"),
-            "restart it: it replicates all data from the others if they have a quorum; otherwise restore a backup",
+            "restart it: it replicates all data from the others if they have a quorum; otherwise restore \
+             a backup",
         ));
     }
     let free = status.disk.free_bytes.filter(|free| *free < MIN_FREE_BYTES)?;
@@ -207,7 +212,8 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
 fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
     let seconds = status.registry.as_ref()?.checks_late_ms? / 1_000;
     let what = format!("health checks on {name} start {seconds} s late, because they wait for other checks");
-    let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in \"Health checks in a large outage\" in the manual";
+    let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in \
+                  \"Health checks in a large outage\" in the manual";
     Some(Problem::of_member(Code::ChecksLate, name, what, advice))
 }
 
@@ -216,8 +222,8 @@ fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {
     let missing = (!encryption.missing_keys.is_empty()).then(|| {
         let keys = encryption.missing_keys.join(", ");
         let what = format!("{name} cannot decrypt the secrets that need the key {keys}");
-        let advice = "add the key to its config.encryption.keys, and send SIGHUP; if the key is lost, publish those \
-                      configurations again";
+        let advice = "add the key to its config.encryption.keys, and send SIGHUP; if the key is lost, \
+                      publish those configurations again";
         Problem::of_member(Code::EncryptionKeyMissing, name, what, advice).with_detail(Some(&keys))
     });
     let exposed = status.access.as_ref().filter(|access| access.clients == ClientAccess::Open).map(|_| {

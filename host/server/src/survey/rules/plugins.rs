@@ -25,8 +25,8 @@ impl Reports {
     }
 }
 
-/// Returns one problem per plugin and kind, with the members that report it. Its detail names the instance of a check only
-/// for a caller who `may_read_members`, whose status names it too.
+/// Returns one problem per plugin and kind, with the members that report it. Its detail names the instance of
+/// a check only for a caller who `may_read_members`, whose status names it too.
 pub(crate) fn of_plugins(
     survey: &ClusterSurvey,
     may_read_members: bool,
@@ -83,17 +83,18 @@ pub(crate) fn of_rollouts(
     let paused: BTreeSet<_> = survey.statuses().flat_map(|status| &status.paused_rollouts).collect();
     let problems = paused.into_iter().filter(|name| is_visible(name)).map(|name| {
         // The rollout of a local file needs a decision on each member.
-        let is_paused = |member: &&SurveyedMember| {
-            member.status.iter().any(|own| own.paused_rollouts.contains(name))
-        };
+        let is_paused =
+            |member: &&SurveyedMember| member.status.iter().any(|own| own.paused_rollouts.contains(name));
         let members = survey.members.iter().filter(is_paused).map(|member| member.listed.address.as_str());
         let members = members.collect::<Vec<_>>().join(", ");
         let finding = Finding::new(
-            format!("the rollout of the plugin {name} is paused on {members}: the new version differs from \
-                     the active one"),
             format!(
-                "review the differences with `muster plugin status {name}`, then run `muster plugin accept {name}` or \
-                 `muster plugin rollback {name}`"
+                "the rollout of the plugin {name} is paused on {members}: the new version differs from \
+                     the active one"
+            ),
+            format!(
+                "review the differences with `muster plugin status {name}`, then run \
+                 `muster plugin accept {name}` or `muster plugin rollback {name}`"
             ),
         );
         let subject = Subject::Plugin { plugin: name.clone(), members: Vec::new(), detail: None };
@@ -137,7 +138,9 @@ fn describe(member: &str, failure: &PluginFailure) -> Finding {
     let (subject, advice) = match failure.kind {
         FailureKind::Lookup => (
             format!("the lookup {plugin}"),
-            "the last member list stays in use; fix its source or settings, and try them with `muster lookup show`".into(),
+            "the last member list stays in use; fix its source or settings, and try them with \
+             `muster lookup show`"
+                .into(),
         ),
         FailureKind::Check => (
             format!("the check {plugin} of instance {target} of {service}"),

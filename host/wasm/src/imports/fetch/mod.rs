@@ -2,7 +2,8 @@
 //!
 //! A health check may fetch its target, and the URLs in the settings that its manifest names if their
 //! addresses are granted. A lookup or hook may fetch the URLs that its manifest names. Headers may reference
-//! secrets that are hidden from the guest. A hook's proxy changes the route of a request, never its destination.
+//! secrets that are hidden from the guest.
+//! A hook's proxy changes the route of a request, never its destination.
 
 mod destination;
 mod proxied;
@@ -137,7 +138,9 @@ impl GuestState {
         let sent = self.call.trace.is_some().then(|| message(&request.headers, &request.body));
         let is_match = |cached: &PrefixCall| {
             matches!(cached, PrefixCall::Fetch(cached_request, cached_detail, cached_tls)
-                if *cached_detail == detail && *cached_tls == tls_options && is_same_request(cached_request, &request))
+                if *cached_detail == detail
+                    && *cached_tls == tls_options
+                    && is_same_request(cached_request, &request))
         };
         let result = match self.call.replay.next_reply(|cached| endpoint.is_none() && is_match(cached))? {
             Some(PrefixReply::Fetched(result)) => *result,
@@ -258,7 +261,8 @@ impl CallState {
         result
     }
 
-    /// Connects to the target for `request`, whose default `Host` header then names the address that accepted.
+    /// Connects to the target for `request`, whose default `Host` header then names the
+    /// address that accepted.
     async fn connect_for(
         &mut self,
         request: &mut OutgoingRequest,

@@ -98,7 +98,8 @@ impl TlsHandshake {
                 format!("the certificate was not issued by a CA in the setting {setting:?}{suffix}")
             }
             Some(setting) => format!(
-                "the certificate was not issued by a public CA{suffix}; add a private CA to the setting {setting:?}"
+                "the certificate was not issued by a public CA{suffix}; add a private CA to the setting \
+                 {setting:?}"
             ),
             None => format!("the certificate was not issued by a public CA{suffix}"),
         }

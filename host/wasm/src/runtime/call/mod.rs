@@ -271,8 +271,8 @@ struct BusyTime {
 }
 
 impl BusyTime {
-    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a guest that is computing
-    /// or starved of a thread then runs until a tick makes it yield, and a waiting one does not.
+    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a guest that is
+    /// computing or starved of a thread then runs until a tick makes it yield, and a waiting one does not.
     fn was_waiting(self, yielded_at: Option<Instant>, took: Duration) -> bool {
         yielded_at < self.polled_at && self.total < took / 2
     }

@@ -149,7 +149,8 @@ impl TraceTape {
         tape
     }
 
-    /// Sets the date of a replay, so that a guest may read the wall clock at other points than the recorded one.
+    /// Sets the date of a replay, so that a guest may read the wall clock at other points than
+    /// the recorded one.
     pub(crate) fn with_date(self, unix_nanos: Option<u64>) -> Self {
         self.0.lock().date = unix_nanos;
         self

@@ -24,7 +24,8 @@ pub(super) fn contents(
         (_, None) => Some(format!("only on {place}")),
         (content, Some(target)) if content == target => None,
         _ if data_id.starts_with(ENCRYPTED_PREFIX) => Some(format!(
-            "the content differs from that of {place}; Nacos can decrypt it for HTTP clients, and Muster cannot"
+            "the content differs from that of {place}; Nacos can decrypt it for HTTP clients, and \
+             Muster cannot"
         )),
         _ => Some(format!("the content differs from that of {place}")),
     };

@@ -17,7 +17,8 @@ fn name(namespace: &str, group: &Value, name: &Value) -> Option<Name> {
 }
 
 impl<E: Endpoint> Side<'_, E> {
-    /// Reads all pages. A deletion between two pages hides another item, so it starts again if the total falls.
+    /// Reads all pages.
+    /// A deletion between two pages hides another item, so it starts again if the total falls.
     async fn list<T: Ord>(
         &self,
         (path, query): (&'static str, Query<'_>),
@@ -121,7 +122,8 @@ impl<E: Endpoint> Side<'_, E> {
         self.list(self.config_listing(id), read).await
     }
 
-    /// Returns what a Nacos 1 or 2 has under the tenant `public`. Later versions list the default tenant instead.
+    /// Returns what a Nacos 1 or 2 has under the tenant `public`.
+    /// Later versions list the default tenant instead.
     pub(super) async fn literal_configs(&self) -> Result<BTreeSet<Name>, Fault> {
         let read =
             |item: &Value| name(item["tenant"].as_str().unwrap_or_default(), &item["group"], &item["dataId"]);

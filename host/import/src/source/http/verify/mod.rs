@@ -1,6 +1,7 @@
 //! Compares what clients get from a source and from Muster.
 //!
-//! It has its own listings and reads responses as they are sent, so that it cannot repeat a mistake of the import.
+//! It has its own listings and reads responses as they are sent, so that it cannot repeat a mistake
+//! of the import.
 
 mod compare;
 mod listing;
@@ -262,8 +263,8 @@ impl Verification {
 }
 
 impl Server {
-    /// Reads every selected configuration and instance list from this server and from `target`, a Muster, as an
-    /// HTTP client does. `progress` gets the number of readings so far.
+    /// Reads every selected configuration and instance list from this server and from `target`, a Muster, as
+    /// an HTTP client does. `progress` gets the number of readings so far.
     pub async fn verify(
         &self,
         target: &impl Endpoint,

@@ -12,7 +12,8 @@ const NOT_FOUND: i64 = 20004;
 
 /// A server with Nacos's HTTP API.
 pub trait Endpoint {
-    /// Sends a GET with credentials. `path` is relative to the context path. Fails only if there is no response.
+    /// Sends a GET with credentials. `path` is relative to the context path.
+    /// Fails only if there is no response.
     fn get(
         &self,
         path: &str,
@@ -166,8 +167,8 @@ impl<E: Endpoint> Side<'_, E> {
         if is_missing { Ok(None) } else { answer.into_content() }
     }
 
-    /// Returns the content under the tenant `public` of a Nacos 1 or 2, which gRPC clients can read. A plain GET
-    /// would read the default tenant instead.
+    /// Returns the content under the tenant `public` of a Nacos 1 or 2, which gRPC clients can read.
+    /// A plain GET would read the default tenant instead.
     pub(super) async fn literal_content(&self, name: &Name) -> Result<Option<Bytes>, Fault> {
         let query = [("show", "all"), ("dataId", &name.name), ("group", &name.group), ("tenant", PUBLIC)];
         let answer = self.get("/v1/cs/configs", &query).await?;

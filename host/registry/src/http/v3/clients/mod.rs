@@ -24,7 +24,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.for_resource(ResourceKind::Users).route::<DisconnectClients>(V3, async_handler!(disconnect));
 }
 
-/// Adds the member. Omits the user unless the caller may list that user, because names help to guess passwords.
+/// Adds the member.
+/// Omits the user unless the caller may list that user, because names help to guess passwords.
 fn for_caller(call: &Call<'_>, client: ClientSummary, member: String) -> ClientSummary {
     let may_read =
         |user: &String| call.principal.allows(Action::Read, &ResourceRef::global(ResourceKind::Users, user));

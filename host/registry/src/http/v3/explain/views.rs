@@ -1,4 +1,5 @@
-//! Explanations as the API shows them. They only describe decisions of `ServiceSnapshot` and the push filters.
+//! Explanations as the API shows them.
+//! They only describe decisions of `ServiceSnapshot` and the push filters.
 
 use crate::filters::{FilterExplanation, FilterOutcome};
 use crate::lists::ListExplanation;
