@@ -45,22 +45,25 @@ def runbook_problems(rules: str) -> Iterator[str]:
             yield f"{ALERTS}: {alert} names #{anchor}, which is not a section of {page}"
 
 
-def cited_titles(source: str) -> list[str]:
-    """Returns each title that Rust source cites as `"Title" in the manual`, in literals and comments."""
+def citations(source: str) -> list[str]:
+    """Returns each `"Title"` or `"Section" in "Page"` that precedes `in the manual` in Rust literals and comments."""
     joined_literals = re.sub(r"\\\n\s*", "", source)
     joined_comments = re.sub(r"\n *//[/!]? *", " ", joined_literals)
-    return re.findall(r'"([^"\n]+)" in the manual', joined_comments.replace('\\"', '"'))
+    return re.findall(r'((?:"[^"\n]+" in )?"[^"\n]+") in the manual', joined_comments.replace('\\"', '"'))
 
 
 def cited_headings() -> None:
     """Checks that messages and help texts cite headings that exist."""
-    prose = "\n".join(CODE_BLOCK.sub("", page.read_text()) for page in english_pages())
-    headings = set(re.findall(r"^#+ (.+)", prose, re.MULTILINE))
+    valid = set()
+    for page in english_pages():
+        headings = re.findall(r"^#+ (.+)", CODE_BLOCK.sub("", page.read_text()), re.MULTILINE)
+        valid |= {f'"{heading}"' for heading in headings}
+        valid |= {f'"{section}" in "{headings[0]}"' for section in headings[1:]}
     sources = (name for name in source_files() if name.endswith(".rs"))
-    cited = [(name, title) for name in sources for title in cited_titles((ROOT / name).read_text())]
+    cited = [(name, citation) for name in sources for citation in citations((ROOT / name).read_text())]
     if not cited:
-        raise CheckError("no message cites the manual; adapt `cited_titles` to the new wording")
-    report(f'{name}: the manual has no heading "{title}"' for name, title in cited if title not in headings)
+        raise CheckError("no message cites the manual; adapt `citations` to the new wording")
+    report(f"{name}: the manual has no heading {citation}" for name, citation in cited if citation not in valid)
 
 
 def code_lines(page: Path) -> list[str]:
