@@ -40,7 +40,7 @@ test('a user gets a role with a permission, which the check explains, and loses 
   await page.getByRole('dialog').getByLabel('User').selectOption(user);
   await confirm(page, 'Create role');
   await act(page, 'Grant permission');
-  await expect(row(page, role)).toContainText('public:*:* (Read)nacos');
+  await expect(row(page, role)).toContainText('public:*:* (Read)');
 
   await page.getByRole('link', { name: 'Check access' }).click();
   await check(page, user, 'read');
@@ -49,7 +49,7 @@ test('a user gets a role with a permission, which the check explains, and loses 
   await expect(page.getByText(/No permission matches|Only because clients need no login/)).toBeVisible();
 
   await page.goto(`#/access?tab=roles&name=${role}`);
-  await act(page, 'Revoke public:*:* (Read)nacos');
+  await act(page, 'Revoke public:*:* (Read)');
   await expect(row(page, role)).toContainText('None');
   await act(page, 'Add user');
   await act(page, `Take ${role} from ${user}`);
