@@ -5,7 +5,7 @@ mod pages;
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::tls::TlsFiles;
-use pages::{Session, all_pages, blocks, pages_in, root, run_page, sessions};
+use pages::{Session, TRANSLATIONS, all_pages, blocks, pages_in, root, run_page, sessions};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -82,13 +82,13 @@ task_pages! {
     health_checks: "host/docs/operations/health-checks.md" prints ["http.status"],
     import: "host/docs/operations/import.md",
     install: "host/docs/operations/install.md",
-    member_lookups: "host/docs/operations/member-lookups.md",
+    member_lookups: "host/docs/operations/member-lookups.md" prints ["file -> inventory"],
     migrating_from_nacos: "host/docs/operations/migrating-from-nacos.md",
     monitoring: "host/docs/operations/monitoring.md",
     multi_tenancy: "host/docs/operations/multi-tenancy.md",
     other_languages: "sdk/docs/other-languages.md",
     plugins: "host/docs/operations/plugins.md",
-    push_filters: "host/docs/operations/push-filters.md",
+    push_filters: "host/docs/operations/push-filters.md" prints ["healthy  out: filter"],
     check_bindings: "host/docs/operations/check-bindings.md",
     script_checks: "host/docs/operations/script-checks.md",
     script_recipes: "host/docs/operations/script-recipes.md",
@@ -97,6 +97,7 @@ task_pages! {
     service_discovery: "host/docs/applications/service-discovery.md",
     services: "host/docs/operations/services.md",
     signing: "sdk/docs/signing.md" prints ["/team/ping:1.0@sha256:"],
+    tour: "host/docs/operations/tour.md",
     troubleshooting: "host/docs/operations/troubleshooting.md",
     upgrades: "host/docs/operations/upgrades.md",
 }
@@ -135,10 +136,23 @@ fn task_pages() -> Vec<String> {
 }
 
 #[test]
-fn readme_links_every_page() {
-    let readme = std::fs::read_to_string(root().join("README.md")).expect("the README");
+fn index_links_every_page() {
+    let index = std::fs::read_to_string(root().join("host/docs/README.md")).expect("the index");
     for page in [task_pages(), pages_in("host/docs/reference")].concat() {
-        assert!(readme.contains(&format!("({page})")), "README.md does not link {page}");
+        let link = format!("({})", page.trim_start_matches("host/docs/"));
+        assert!(index.contains(&link), "host/docs/README.md does not link {page}");
+    }
+}
+
+#[test]
+fn translations_have_the_code_blocks_of_their_originals() {
+    let code = |page: &str| -> Vec<String> { blocks(page).into_iter().map(|block| block.text).collect() };
+    let originals = [task_pages(), pages_in("host/docs/reference")].concat();
+    for page in pages_in(TRANSLATIONS) {
+        let name = page.trim_start_matches(TRANSLATIONS);
+        let original = originals.iter().find(|original| original.ends_with(name));
+        let original = original.unwrap_or_else(|| panic!("{page} has no English page"));
+        assert_eq!(code(&page), code(original), "{page} differs from {original}");
     }
 }
 

@@ -7,12 +7,16 @@ mod session;
 pub(crate) use session::Session;
 use std::path::{Path, PathBuf};
 
-/// A fenced code block.
+/// The directory of the Chinese pages. Their code blocks are copies, so they are not run.
+pub(crate) const TRANSLATIONS: &str = "host/docs/zh-CN";
+
+/// A fenced code block, or the commands of a `<!-- run: … -->` comment.
 pub(crate) struct Block {
     /// The number of the session and its setup, unless the block precedes all sessions.
     pub(crate) session: Option<(usize, String)>,
     pub(crate) language: String,
     pub(crate) text: String,
+    is_hidden: bool,
 }
 
 impl Block {
@@ -50,15 +54,23 @@ pub(crate) fn pages_in(directory: &str) -> Vec<String> {
     pages
 }
 
-/// Returns the README and all pages of the manual.
+/// Returns the README and all pages of the manual, except for [`TRANSLATIONS`].
 pub(crate) fn all_pages() -> Vec<String> {
-    [vec!["README.md".to_owned()], pages_in("host/docs"), pages_in("sdk/docs")].concat()
+    let mut pages = [vec!["README.md".to_owned()], pages_in("host/docs"), pages_in("sdk/docs")].concat();
+    pages.retain(|page| !page.starts_with(TRANSLATIONS));
+    pages
 }
 
 /// Returns the code blocks of a page in order, including those in lists and quotes.
 pub(crate) fn blocks(page: &str) -> Vec<Block> {
+    parse(page).into_iter().filter(|block| !block.is_hidden).collect()
+}
+
+/// Returns the code blocks and the hidden commands of a page, in order.
+fn parse(page: &str) -> Vec<Block> {
     let text = std::fs::read_to_string(root().join(page)).expect("the page is readable");
-    let (mut blocks, mut session) = (Vec::new(), None);
+    let mut blocks = Vec::new();
+    let mut session = None;
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
         let content = line.trim_start_matches([' ', '>']);
@@ -67,10 +79,19 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
         let fence = &content[..content.len() - language.len()];
         if let Some(setup) = content.strip_prefix("<!-- test: ").and_then(|rest| rest.strip_suffix(" -->")) {
             session = Some((number, setup.to_owned()));
+        } else if let Some(rest) = content.strip_prefix("<!-- run: ") {
+            assert!(session.is_some(), "{page}: no `test` marker precedes {line}");
+            let text = format!("{}\n", rest.strip_suffix(" -->").expect("a `run` comment has one line"));
+            blocks.push(Block { session: session.clone(), language: "sh".to_owned(), text, is_hidden: true });
         } else if fence.len() >= 3 {
             let body = lines.by_ref().map(|(_, line)| line.strip_prefix(indent).unwrap_or(line));
             let text = body.take_while(|line| *line != fence).flat_map(|line| [line, "\n"]).collect();
-            blocks.push(Block { session: session.clone(), language: language.to_owned(), text });
+            blocks.push(Block {
+                session: session.clone(),
+                language: language.to_owned(),
+                text,
+                is_hidden: false,
+            });
         }
     }
     blocks
@@ -78,7 +99,7 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
 
 /// Returns the sessions of a page that have commands.
 pub(crate) fn sessions(page: &str) -> Vec<Session> {
-    let mut blocks = blocks(page);
+    let mut blocks = parse(page);
     blocks.retain(Block::is_run);
     let session = |blocks: &[Block]| Session {
         page: page.to_owned(),

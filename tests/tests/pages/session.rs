@@ -16,13 +16,14 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-const SETUPS: &str = include_str!("setups.sh");
+/// The scripts in this directory that precede each session's commands.
+const PRELUDE: [&str; 2] = ["setups.sh", "machines.sh"];
 
 /// Time limit of a session. Pages poll without a limit of their own.
 const DEADLINE: Duration = Duration::from_secs(240);
 
 /// The ports that the pages name: of nodes, of the DNS interface, and of other servers.
-const PORTS: [u16; 11] = [8848, 8858, 8868, 8878, 8888, 8600, 2181, 5432, 6379, 15000, 18080];
+const PORTS: [u16; 12] = [8848, 8858, 8868, 8878, 8888, 8600, 2181, 5432, 5433, 6379, 15000, 18080];
 
 /// The `sh` blocks that follow a marker.
 pub(crate) struct Session {
@@ -70,9 +71,20 @@ impl Session {
 
     fn script(&self) -> String {
         let setup: String = self.setup.split(' ').flat_map(|step| ["setup_", step, "\n"]).collect();
-        format!("{SETUPS}\n{setup}set -x\n{}", self.commands)
+        let directory = root().join("tests/tests/pages");
+        let prelude =
+            PRELUDE.map(|name| fs::read_to_string(directory.join(name)).expect("a script")).concat();
+        format!("{prelude}\n{setup}set -x\n{}", self.confine(&self.commands))
     }
 
+    /// Moves the system's directories below the working directory, and the machines' addresses to loopback.
+    fn confine(&self, text: &str) -> String {
+        // Unlike `$PWD`, this form also works in single quotes and in settings files.
+        let text = text.replace("/etc/", "/proc/self/cwd/etc/").replace("/var/", "/proc/self/cwd/var/");
+        if self.setup.contains("machine") { text.replace("10.0.0.", "127.0.0.") } else { text }
+    }
+
+    #[allow(clippy::print_stdout, reason = "the test runner captures it")]
     fn run_script(&self, directory: &Path, script: &str) -> String {
         let logins = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("timeout");
@@ -90,6 +102,8 @@ impl Session {
             .env_remove("MUSTER_TOKEN");
         let (status, output) = Process::start(&mut command, None).finish(DEADLINE + Duration::from_secs(30));
         assert!(status.success(), "{} ({}): {status}\n{output}", self.page, self.setup);
+        // With `--nocapture`, an author sees what the page's commands print.
+        println!("{output}");
         output
     }
 }
@@ -128,6 +142,14 @@ fn start_server(step: &str, directory: &Path, ports: &mut PortMap) -> Option<Box
             ports.set(5432, server.port);
             write("pg-probe.password", postgres::PASSWORD);
             Some(Box::new(server))
+        }
+        "replication" => {
+            let primary = Postgres::primary();
+            let replica = primary.replica();
+            ports.set(5432, primary.port);
+            ports.set(5433, replica.port);
+            write("pg-probe.password", postgres::PASSWORD);
+            Some(Box::new((replica, primary)))
         }
         "registry" => {
             let files = TlsFiles::new();

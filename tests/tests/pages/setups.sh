@@ -2,13 +2,15 @@
 # What a reader has done before the commands of a page. The step NAME of a marker is the function setup_NAME.
 # This file precedes each session's commands, and its ports are replaced like theirs.
 
+SESSION=$PWD
+
 # Kills the background jobs, and prints their logs after a failure.
 clean_up() {
     local status=$?
     set +ex
     # shellcheck disable=SC2046 # one argument per process
     kill -9 $(jobs -p) 2> /dev/null
-    [ $status = 0 ] || tail -n 30 ./*.log data/*.log 2> /dev/null
+    [ $status = 0 ] || tail -n 30 "$SESSION"/*.log "$SESSION"/data/*.log 2> /dev/null
     exit $status
 }
 trap clean_up EXIT
@@ -23,6 +25,11 @@ await() {
         kill -0 $!
         sleep 0.2
     done
+}
+
+# eventually 'COMMANDS': repeats a command line until it succeeds. The session's time limit ends the wait.
+eventually() {
+    until eval "$*"; do sleep 0.3; done
 }
 
 is_listening() { : < "/dev/tcp/127.0.0.1/$1"; }
@@ -99,6 +106,9 @@ setup_link() {
 
 # A PostgreSQL server, which session.rs starts, with the account `probe`.
 setup_postgres() { :; }
+
+# A PostgreSQL primary and its streaming replica, which session.rs starts.
+setup_replication() { :; }
 
 # A stand-in for Redis, which answers PING.
 setup_redis() {
