@@ -356,3 +356,31 @@ fn signed_file_in_one_members_directory_activates_on_all() {
     assert_eq!(refused.status, 400, "{refused:?}");
     assert!(refused.body.contains("it is not signed"), "{refused:?}");
 }
+
+#[test]
+fn copying_the_active_file_back_stops_the_rollout() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let copy = |version: &str| {
+        std::fs::write(dir.path().join("next"), component(version)).expect("written");
+        std::fs::rename(dir.path().join("next"), dir.path().join("guest.wasm")).expect("renamed");
+    };
+    std::fs::write(dir.path().join("guest.toml"), MANIFEST).expect("written");
+    copy("connects");
+    let cluster = Cluster::start_with(1, |config| {
+        fast_rollout(config)
+            .text("plugins.rollout", "shadow-time", "1h")
+            .text("plugins.rollout", "stall-timeout", "1h")
+            .text("plugins", "directory", &dir.path().to_string_lossy())
+    });
+    wait_for_leader(&cluster, 1);
+    let target = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    register_instances(&cluster, &target);
+    let active = versions(cluster.node(0))["versions"][0]["sha256"].clone();
+    copy("counts_calls");
+    eventually(ROLLOUT_TIMEOUT, || {
+        let seen = versions(cluster.node(0));
+        ensure(seen["rollout"]["stage"] == "shadow", || seen.to_string())
+    });
+    copy("connects");
+    wait_all_active(&cluster, active.as_str().expect("a digest"));
+}

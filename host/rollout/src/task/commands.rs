@@ -193,7 +193,10 @@ impl RolloutTask {
         Ok(None)
     }
 
-    async fn roll_back(&mut self, identity: &PluginIdentity) -> Result<Option<PluginOp>, RolloutError> {
+    pub(super) async fn roll_back(
+        &mut self,
+        identity: &PluginIdentity,
+    ) -> Result<Option<PluginOp>, RolloutError> {
         if let Some(action) = self.rollback_action(identity)? {
             return Ok(Some(action));
         }

@@ -55,21 +55,29 @@ impl RolloutTask {
             return;
         }
         let path = package.component.origin.clone();
-        let last_file = last.and_then(|last| self.watcher.as_ref()?.find(&last));
+        let last_file = last.as_ref().and_then(|last| self.watcher.as_ref()?.find(last));
         if let Some(first) = last_file.filter(|first| *first != path) {
             let error = PluginsError::DuplicateName { name: identity.1, first, second: path.clone() };
             return self.skip_file(&path, &error);
         }
         let origin = path.display().to_string();
-        let installed = if self.is_local(&identity) {
+        // An operator who copies the active version back expects the overwritten one to go no further.
+        let is_active =
+            self.store.get(&identity).is_some_and(|entry| entry.active.as_ref() == Some(&digests));
+        let overwrites_candidate = self.candidate(&identity).is_some_and(|candidate| {
+            candidate.digests != digests && last.as_ref() == Some(&candidate.digests)
+        });
+        let proposal = |action| RolloutProposal { identity: identity.clone(), action, reply: None };
+        let installed = if is_active && overwrites_candidate {
+            let action = self.roll_back(&identity).await;
+            action.map(|action| self.proposals.extend(action.map(proposal)))
+        } else if self.is_local(&identity) {
             self.install_local(&identity, package, None).await
         } else if self.is_desired(&identity, &digests) {
             Ok(())
         } else {
             let action = self.prepare_install(&identity, package, None).await;
-            action.map(|action| {
-                self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None })
-            })
+            action.map(|action| self.proposals.push(proposal(action)))
         };
         let is_untrusted = matches!(installed, Err(RolloutError::NotTrusted { .. }));
         match installed {

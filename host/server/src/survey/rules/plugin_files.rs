@@ -11,7 +11,8 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     let files = member.status.iter().flat_map(|status| status.skipped_plugin_files.iter().flatten());
     let skipped = files.map(|SkippedPluginFile { path, reason, .. }| {
         let detail = format!("{path}: {reason}");
-        let advice = "fix the cause, or remove the file; the node notices changed files without a restart";
+        let advice = "fix the cause, or copy the previous files back; the node notices that without a \
+                      restart. Removing the file removes the plugin at the next start";
         Problem::of_member(Code::PluginSkipped, address, format!("{address} skips {detail}"), advice)
             .with_detail(Some(&detail))
     });
