@@ -1,4 +1,4 @@
-//! Tells which members lack a plugin, and which files they skip.
+//! Tells which members lack a plugin or run another version, and which files they skip.
 
 use crate::node_api::NodeClient;
 use futures_util::future::join_all;
@@ -7,11 +7,13 @@ use muster_api::plugins::{
 };
 use muster_command::warn;
 use muster_core::plugin::PluginKind;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Longer than the 3 s for which a node waits for the other members.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time in which members apply a replicated decision.
+const REPLICATION_TIME: Duration = Duration::from_secs(1);
 
 /// Warns of each check among `types` that a member lacks, or may lack.
 pub(crate) async fn warn_of_missing_checks(server: &NodeClient, types: &[&str]) {
@@ -25,15 +27,60 @@ pub(crate) async fn warn_of_missing_checks(server: &NodeClient, types: &[&str]) 
     warnings.into_iter().flatten().for_each(warn);
 }
 
-async fn ask_members(server: &NodeClient, name: &str) -> Vec<String> {
+async fn list_members(server: &NodeClient, name: &str) -> Result<Vec<MemberPlugins>, String> {
     let request = ListPluginVersions { name: Some(name.into()), scope: Some("cluster".into()) };
     let response = server.send(&request, |request| request.with_timeout(REQUEST_TIMEOUT)).await;
-    let cause = match response.map(|list| list.data) {
-        Ok(PluginVersionList::Cluster(members)) => return check_warnings(&members, name),
-        Ok(PluginVersionList::Node(_)) => "the node listed no members".to_owned(),
-        Err(failure) => failure.error.to_string(),
-    };
-    vec![format!("cannot tell whether every member has the check {name}: {cause}")]
+    match response.map(|list| list.data) {
+        Ok(PluginVersionList::Cluster(members)) => Ok(members),
+        Ok(PluginVersionList::Node(_)) => Err("the node listed no members".to_owned()),
+        Err(failure) => Err(failure.error.to_string()),
+    }
+}
+
+async fn ask_members(server: &NodeClient, name: &str) -> Vec<String> {
+    match list_members(server, name).await {
+        Ok(members) => check_warnings(&members, name),
+        Err(cause) => vec![format!("cannot tell whether every member has the check {name}: {cause}")],
+    }
+}
+
+/// Warns if the members disagree on a plugin. Each rolls out an unsigned file by itself, and behind a load
+/// balancer the caller cannot tell which of them got a command.
+pub(super) async fn warn_of_different_versions(server: &NodeClient, name: &str) {
+    let mut members = list_members(server, name).await;
+    if members.as_ref().is_ok_and(|members| version_difference(members).is_some()) {
+        tokio::time::sleep(REPLICATION_TIME).await;
+        members = list_members(server, name).await;
+    }
+    match members.map(|members| version_difference(&members)) {
+        Ok(None) => {}
+        Ok(Some(difference)) => warn(format!(
+            "the members differ: {difference}. For an unsigned file, this command reaches one member. \
+             Repeat it with --server for each member that needs it, not through a load balancer."
+        )),
+        Err(cause) => warn(format!("cannot tell whether this has reached every member: {cause}")),
+    }
+}
+
+/// Lists the members by their versions, unless all have the same.
+fn version_difference(members: &[MemberPlugins]) -> Option<String> {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for member in members {
+        let versions = plugins(member).iter().flat_map(|plugin| &plugin.versions);
+        let in_use: Vec<_> = versions
+            .filter(|version| !matches!(version.state, State::Failed | State::Withdrawn))
+            .map(|version| format!("{:.12} {}", version.sha256, version.state))
+            .collect();
+        let summary = match member.plugins {
+            None => "not known".to_owned(),
+            Some(_) if in_use.is_empty() => "no version".to_owned(),
+            Some(_) => in_use.join(" and "),
+        };
+        groups.entry(summary).or_default().push(&member.member);
+    }
+    let lines: Vec<_> =
+        groups.iter().map(|(summary, members)| format!("{summary} on {}", members.join(", "))).collect();
+    (lines.len() > 1).then(|| lines.join("; "))
 }
 
 fn check_warnings(members: &[MemberPlugins], name: &str) -> Vec<String> {
@@ -100,7 +147,7 @@ mod tests {
     #[test]
     fn only_an_active_plugin_of_the_kind_counts_and_silence_is_not_absence() {
         let member = |member: &str, kind: &str, state: &str| {
-            let versions = json!([{"state": state, "sha256": ""}]);
+            let versions = json!([{"state": state, "sha256": "0a"}]);
             let plugin = json!({"kind": kind, "name": "ping", "versions": versions, "hasPrevious": false});
             json!({"member": member, "plugins": [plugin]})
         };
@@ -116,5 +163,10 @@ mod tests {
         assert_eq!(lines[1..], ["the plugins of d are not known: unreachable"]);
         assert!(check_warnings(&members[..1], "ping").is_empty());
         assert!(check_warnings(&members[1..3], "ping").is_empty());
+        assert_eq!(
+            version_difference(&members).unwrap(),
+            "0a active on a, c; no version on b; not known on d"
+        );
+        assert_eq!(version_difference(&members[..1]), None);
     }
 }

@@ -88,14 +88,25 @@ impl PluginNameArgs {
         PluginParams { name: self.name.clone(), kind: self.kind.clone() }
     }
 
-    /// Sends a command and prints the plugin's resulting status.
-    fn send(&self, command: &impl Route) -> Result<u8, Failure> {
+    /// Sends a decision on a rollout, and warns if it has not reached every member.
+    fn decide(&self, command: &impl Route) -> Result<u8, Failure> {
         runtime()?.block_on(async {
-            self.server.call(command).await?;
-            let plugins = fetch_plugins(&self.server, &self.name).await?;
-            print_line(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
-            Ok(exit::OK)
+            let code = self.call_and_print(command).await?;
+            availability::warn_of_different_versions(&self.server, &self.name).await;
+            Ok(code)
         })
+    }
+
+    fn send(&self, command: &impl Route) -> Result<u8, Failure> {
+        runtime()?.block_on(self.call_and_print(command))
+    }
+
+    /// Sends a command and prints the plugin's resulting status.
+    async fn call_and_print(&self, command: &impl Route) -> Result<u8, Failure> {
+        self.server.call(command).await?;
+        let plugins = fetch_plugins(&self.server, &self.name).await?;
+        print_line(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
+        Ok(exit::OK)
     }
 }
 
@@ -205,7 +216,7 @@ fn unknown_plugin(name: &str) -> Failure {
 }
 
 pub(super) fn accept(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.send(&AcceptPlugin { plugin: plugin.params() })
+    plugin.decide(&AcceptPlugin { plugin: plugin.params() })
 }
 
 pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Failure> {
@@ -213,7 +224,7 @@ pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Fa
 }
 
 pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.send(&RollBackPlugin { plugin: plugin.params() })
+    plugin.decide(&RollBackPlugin { plugin: plugin.params() })
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {
