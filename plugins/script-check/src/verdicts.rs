@@ -17,6 +17,7 @@ pub(crate) fn register(engine: &mut Engine) {
         .register_type_with_name::<Verdict>("verdict")
         .register_fn("to_string", |verdict: &mut Verdict| verdict.message.clone())
         .register_fn("passed", Verdict::passed)
+        .register_fn("passed", passed_with_condition)
         .register_fn("fact", fact);
     for (name, outcome, code) in [
         ("passed", Outcome::Passed, ""),
@@ -36,6 +37,15 @@ pub(crate) fn register(engine: &mut Engine) {
             });
         }
     }
+}
+
+/// Handles `passed(reply == "OK")`, which would otherwise pass with the message "false".
+fn passed_with_condition(context: NativeCallContext, holds: bool) -> Verdict {
+    if holds {
+        return Verdict { message: holds.to_string(), ..Verdict::passed() };
+    }
+    let advice = "passed() takes a message, not a condition; return the condition itself";
+    error(at_line(context.call_position(), advice))
 }
 
 pub(crate) fn is_failure(verdict: &Verdict) -> bool {

@@ -79,6 +79,7 @@ fn only_the_target_can_fail_a_script() {
             ("let a = 0;\nloop { a += 1 }", "inconclusive script.error line 2: the script runs too long"),
             ("let s = `x`;\nloop { s += s }", "inconclusive script.error line 2: Length of string too large"),
             ("fn f() { f() } f()", "inconclusive script.error line 1: Stack overflow"),
+            ("passed(1 == 2)", "inconclusive script.error line 1: passed() takes a message"),
             ("sleep(1)", "inconclusive script.error line 1: a script cannot sleep"),
             (r#"http_get("no slash")"#, "inconclusive script.error line 1: the path must"),
             (r#"http_get("/a b")"#, "inconclusive script.error line 1: invalid path"),
