@@ -33,9 +33,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: muster, instance: a}
             exp_annotations:
-              summary: Persistent instances cannot be registered through a
+              summary: Configurations, persistent instances and check results cannot be written through a
               runbook: operations/troubleshooting.html#durable-writes-fail
-              description: The cluster has no leader with a quorum. Start the members that are down.
+              description: This member has no leader with a quorum. If the others have one, stop this member now, or they drop the instances of its SDK clients. Otherwise start the members that are down.
       - {eval_time: 1m, alertname: MusterDataCorrupt, exp_alerts: []}
       - eval_time: 3m
         alertname: MusterDataCorrupt

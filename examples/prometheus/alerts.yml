@@ -24,9 +24,9 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Persistent instances cannot be registered through {{ $labels.instance }}"
+          summary: "Configurations, persistent instances and check results cannot be written through {{ $labels.instance }}"
           runbook: operations/troubleshooting.html#durable-writes-fail
-          description: "The cluster has no leader with a quorum. Start the members that are down."
+          description: "This member has no leader with a quorum. If the others have one, stop this member now, or they drop the instances of its SDK clients. Otherwise start the members that are down."
 
       - alert: MusterDataNotCurrent
         expr: muster_data_current == 0

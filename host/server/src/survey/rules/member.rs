@@ -54,7 +54,8 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
-    const START: &str = "check its log and start it, with its data directory if that still exists";
+    const START: &str = "check its log and start it, with its data directory if that still exists. If it \
+        runs but is cut off from a majority, stop it within three minutes, so that its SDK clients move";
     let name = &member.listed.address;
     let reason = member.error.as_deref().unwrap_or("no response");
     if member.is_up {
