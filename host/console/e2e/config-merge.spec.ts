@@ -29,6 +29,14 @@ test('changes to adjacent lines merge, and an edit of a removed line conflicts',
   expect(hasConflictMarkers(merge('a\nb\n', 'A\nb\n', 'b\n'))).toBe(true);
 });
 
+test('changes to separate lines conflict if they move or repeat a key', () => {
+  const base = 'payment:\n  provider: alpha\nlegacy:\n  url: old\n';
+  const moved = merge(base, 'payment:\n  provider: alpha\n', `${base}  enabled: false\n`, 'yaml');
+  const repeated = merge('a=1\nb=1\n', 'a=1\nb=1\nt=5\n', 't=30\na=1\nb=1\n', 'properties');
+  expect([moved, repeated].map(hasConflictMarkers)).toEqual([true, true]);
+  expect(merge('l:\n- a\n- b\n', 'l:\n- A\n- b\n', 'l:\n- a\n- B\n', 'yaml')).toBe('l:\n- A\n- B\n');
+});
+
 test('taking keys leaves the comments, the layout and the other keys of the target', () => {
   const staging = `# Staging
 db:

@@ -34,7 +34,7 @@ export async function findFork(config: ConfigKey, beta: NonNullable<Draft['sourc
 
 function merged(draft: Draft, from: Snapshot, to: Snapshot): Pick<Draft, 'content' | 'type'> {
   return {
-    content: merge(from.content, draft.content, to.content),
+    content: merge(from.content, draft.content, to.content, draft.type),
     type: draft.type === from.type ? to.type : draft.type,
   };
 }

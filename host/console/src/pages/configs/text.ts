@@ -109,8 +109,8 @@ export const text = {
     '灰度将结束，其客户端将使用全量发布的版本。',
   ),
   deleteEffect: tr(
-    'Its clients lose the configuration. It can be restored from the history.',
-    '客户端将失去此配置，可以从历史中恢复。',
+    'Its clients lose the configuration, but running Spring applications keep its values until they restart. It can be restored from the history.',
+    '客户端将失去此配置，但运行中的 Spring 应用会保留其中的值，直到重启。可以从历史中恢复。',
   ),
   added: tr('Added', '新增'),
   removed: tr('Removed', '删除'),

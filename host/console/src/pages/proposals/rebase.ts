@@ -25,7 +25,7 @@ function editedDetails(from: Version | null, { appName, description, tags }: Ver
 
 function mergeVersions(base: Version | null, proposed: Version, today: Version): Version {
   const original = base?.content ?? '';
-  const content = merge(original, proposed.content ?? '', today.content ?? '');
+  const content = merge(original, proposed.content ?? '', today.content ?? '', editable(proposed.type));
   const ending = endingOf(proposed.content ?? '');
   const keepsType = !!base && editable(base.type) === editable(proposed.type);
   const keepsRule = !!base?.rule && isSameRule(proposed.rule ?? undefined, base.rule);

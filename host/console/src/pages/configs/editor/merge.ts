@@ -1,5 +1,7 @@
 // Line-based comparison and three-way merge.
 import { diff } from '@codemirror/merge';
+import type { ConfigType } from '../model';
+import { keyChanges } from './keys';
 import { endingOf, withEnding } from './lines';
 
 /** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
@@ -55,14 +57,38 @@ export function hasConflictMarkers(content: string): boolean {
   return content.includes(MARKERS[0]) || content.includes(MARKERS[2]);
 }
 
+/**
+ * Returns whether `merged` differs from `other` only in keys that `side` has edited, and without overruling `other`.
+ * A list that both have edited may combine their items.
+ */
+function addsOnlyEditsOf(type: ConfigType, original: string, side: string, other: string, merged: string): boolean {
+  const intended = new Map(keyChanges(type, original, side).map((change) => [change.key, change]));
+  return keyChanges(type, other, merged).every(({ key, before, after }) => {
+    const edit = intended.get(key);
+    const isEditedByBoth = edit?.before !== before;
+    const isTakenAsEdited = edit?.after === after;
+    return !!edit && (isEditedByBoth ? !isTakenAsEdited : isTakenAsEdited);
+  });
+}
+
 /** Combines two sets of changes. Where they overlap and differ, both stand between conflict markers. */
-export function merge(original: string, draft: string, published: string): string {
+export function merge(original: string, draft: string, published: string, type: ConfigType = 'text'): string {
+  const merged = mergeLines(original, draft, published, false);
+  if (hasConflictMarkers(merged)) return merged;
+  // Separate lines can conflict too: one side removes a parent while the other adds a child, or both add one key.
+  const keepsMeaning =
+    addsOnlyEditsOf(type, original, draft, published, merged) &&
+    addsOnlyEditsOf(type, original, published, draft, merged);
+  return keepsMeaning ? merged : mergeLines(original, draft, published, true);
+}
+
+function mergeLines(original: string, draft: string, published: string, asOneRegion: boolean): string {
   const base = split(original);
   const [ours, theirs] = [edits(base, split(draft)), edits(base, split(published))];
   const regions: { from: number; to: number; members: Edit[] }[] = [];
   for (const edit of [...ours, ...theirs].sort((a, b) => a.from - b.from)) {
     const last = regions.at(-1);
-    if (last && (edit.from < last.to || edit.from === last.from)) {
+    if (last && (asOneRegion || edit.from < last.to || edit.from === last.from)) {
       last.to = Math.max(last.to, edit.to);
       last.members.push(edit);
     } else regions.push({ from: edit.from, to: edit.to, members: [edit] });
