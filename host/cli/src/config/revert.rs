@@ -7,9 +7,11 @@ use super::write::PublishArgs;
 use crate::output::count;
 use crate::{Failure, print_line};
 use muster_api::configs::{
-    ChangeRequest, ChangeReview, CheckChange, GetRevert, ProposalParams, RevertEdit, RevertPlan,
-    SubmitChange, SubmittedChange,
+    ChangeEdit, ChangeRequest, ChangeReview, CheckChange, EditAction, GetRevert, ProposalParams, RevertEdit,
+    RevertPlan, SubmitChange, SubmittedChange,
 };
+use muster_base::escape;
+use muster_command::warn;
 
 /// Arguments of `config proposal revert`.
 #[derive(Debug, clap::Args)]
@@ -37,6 +39,7 @@ pub(super) async fn run(
     let server = &config.scope.server;
     let plan = server.call(&GetRevert { proposal }).await?;
     let RevertPlan { namespace_id, comment, edits } = plan.data;
+    edits.iter().filter_map(|planned| caveat(&planned.edit)).for_each(warn);
     let change = ChangeRequest {
         namespace_id: Some(namespace_id),
         edits: edits.iter().map(|planned| planned.edit.clone()).collect(),
@@ -62,6 +65,20 @@ pub(super) async fn run(
         print_remaining_betas(edit);
     }
     Ok(())
+}
+
+/// Returns why some clients may keep what the proposal published.
+fn caveat(edit: &ChangeEdit) -> Option<String> {
+    let name = format!("{}/{}", escape::line(&edit.group_name), escape::line(&edit.data_id));
+    match edit.action {
+        EditAction::Delete => Some(format!(
+            "the revert deletes {name}; running Spring applications keep its values until they restart"
+        )),
+        EditAction::Publish if edit.rule.is_some() => {
+            Some(format!("the revert restores a beta release of {name}; its clients get the beta's content"))
+        }
+        _ => None,
+    }
 }
 
 /// Prints the edits, and fails if the node would refuse them.

@@ -29,8 +29,8 @@ enum RevertError {
     )]
     BaseUnknown { key: ConfigKey },
     #[error(
-        "reverting the proposal would undo later changes of {0}: undo those first, or roll back each \
-         configuration from its history"
+        "reverting the proposal would undo later changes of {0}: unless it is already reverted, undo those \
+         first, or roll back each configuration from its history"
     )]
     Conflict(String),
     #[error("the proposal has changed nothing, so there is nothing to revert")]
