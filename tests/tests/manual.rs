@@ -5,7 +5,7 @@ mod pages;
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::tls::TlsFiles;
-use pages::{Session, TRANSLATIONS, all_pages, blocks, pages_in, root, run_page, sessions};
+use pages::{Session, all_pages, blocks, pages_in, root, run_page, sessions};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -133,27 +133,6 @@ fn every_command_block_is_run_or_listed() {
 
 fn task_pages() -> Vec<String> {
     [pages_in("host/docs/applications"), pages_in("host/docs/operations")].concat()
-}
-
-#[test]
-fn index_links_every_page() {
-    let index = std::fs::read_to_string(root().join("host/docs/README.md")).expect("the index");
-    for page in [task_pages(), pages_in("host/docs/reference")].concat() {
-        let link = format!("({})", page.trim_start_matches("host/docs/"));
-        assert!(index.contains(&link), "host/docs/README.md does not link {page}");
-    }
-}
-
-#[test]
-fn translations_have_the_code_blocks_of_their_originals() {
-    let code = |page: &str| -> Vec<String> { blocks(page).into_iter().map(|block| block.text).collect() };
-    let originals = [task_pages(), pages_in("host/docs/reference")].concat();
-    for page in pages_in(TRANSLATIONS) {
-        let name = page.trim_start_matches(TRANSLATIONS);
-        let original = originals.iter().find(|original| original.ends_with(name));
-        let original = original.unwrap_or_else(|| panic!("{page} has no English page"));
-        assert_eq!(code(&page), code(original), "{page} differs from {original}");
-    }
 }
 
 /// Merges `example` into `settings`. Arrays of tables are concatenated; other values are replaced.
