@@ -226,7 +226,7 @@ enum Command {
     /// at the same time. Start it, then start the other members with empty data directories: they replicate
     /// all data from it.
     ///
-    /// Users, passwords and keys are restored. Login tokens are not, so users must log in again.
+    /// Users, passwords and keys are restored. Users must log in again, unless you pass --keep-logins.
     ///
     /// A corrupt or incomplete backup is rejected and leaves the directory empty. Run this command as the
     /// user that runs the node.
