@@ -358,7 +358,7 @@ fn signed_file_in_one_members_directory_activates_on_all() {
 }
 
 #[test]
-fn copying_the_active_file_back_stops_the_rollout() {
+fn copying_the_old_file_back_stops_the_rollout() {
     let dir = TempDir::new().expect("a temporary directory");
     let copy = |version: &str| {
         std::fs::write(dir.path().join("next"), component(version)).expect("written");
@@ -370,17 +370,27 @@ fn copying_the_active_file_back_stops_the_rollout() {
         fast_rollout(config)
             .text("plugins.rollout", "shadow-time", "1h")
             .text("plugins.rollout", "stall-timeout", "1h")
+            .text("plugins.rollout", "probation", "1h")
             .text("plugins", "directory", &dir.path().to_string_lossy())
     });
     wait_for_leader(&cluster, 1);
     let target = LineTarget::open(LineScript::Greet(b"well".to_vec()));
     register_instances(&cluster, &target);
     let active = versions(cluster.node(0))["versions"][0]["sha256"].clone();
-    copy("counts_calls");
-    eventually(ROLLOUT_TIMEOUT, || {
-        let seen = versions(cluster.node(0));
-        ensure(seen["rollout"]["stage"] == "shadow", || seen.to_string())
-    });
-    copy("connects");
-    wait_all_active(&cluster, active.as_str().expect("a digest"));
+    let wait_for_stage = |stage: &str| {
+        eventually(ROLLOUT_TIMEOUT, || {
+            let seen = versions(cluster.node(0));
+            ensure(seen["rollout"]["stage"] == stage, || seen.to_string())
+        })
+    };
+    for reaches_probation in [false, true] {
+        copy("counts_calls");
+        wait_for_stage("shadow");
+        if reaches_probation {
+            cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollout?name=guest&to=active").data();
+            wait_for_stage("probation");
+        }
+        copy("connects");
+        wait_all_active(&cluster, active.as_str().expect("a digest"));
+    }
 }

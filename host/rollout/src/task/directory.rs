@@ -61,14 +61,17 @@ impl RolloutTask {
             return self.skip_file(&path, &error);
         }
         let origin = path.display().to_string();
-        // An operator who copies the active version back expects the overwritten one to go no further.
-        let is_active =
-            self.store.get(&identity).is_some_and(|entry| entry.active.as_ref() == Some(&digests));
+        // An operator who copies the old version back expects the overwritten one to go no further. During
+        // probation, the overwritten version is already the active one.
+        let is_old_version = self.store.get(&identity).is_some_and(|entry| {
+            let old = if entry.active == last { &entry.previous } else { &entry.active };
+            old.as_ref() == Some(&digests)
+        });
         let overwrites_candidate = self.candidate(&identity).is_some_and(|candidate| {
             candidate.digests != digests && last.as_ref() == Some(&candidate.digests)
         });
         let proposal = |action| RolloutProposal { identity: identity.clone(), action, reply: None };
-        let installed = if is_active && overwrites_candidate {
+        let installed = if is_old_version && overwrites_candidate {
             let action = self.roll_back(&identity).await;
             action.map(|action| self.proposals.extend(action.map(proposal)))
         } else if self.is_local(&identity) {
