@@ -54,8 +54,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
-    const START: &str = "check its log and start it, with its data directory if that still exists. If it \
-        runs but is cut off from a majority, stop it within three minutes, so that its SDK clients move";
+    const START: &str = "check its log and start it, with its data directory if that still exists";
     let name = &member.listed.address;
     let reason = member.error.as_deref().unwrap_or("no response");
     if member.is_up {
@@ -89,7 +88,8 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
         let id = member.listed.id.map_or_else(|| "MEMBER".to_owned(), |id| id.0.to_string());
         format!(
             "{START}; if it is permanently lost, remove it from the member list and run \
-             `muster raft remove {id}`"
+             `muster raft remove {id}`. If it runs but is cut off, stop it within three minutes, so that its \
+             SDK clients move"
         )
     } else {
         format!("{START}; no member can be removed until there is a quorum again")
@@ -145,7 +145,8 @@ pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str)
          \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual"
     } else {
         "start the members that are down, or repair the network to them; only if the quorum is permanently \
-         lost, run `muster raft recover` on one remaining member"
+         lost, run `muster raft recover` on one remaining member. If the unreachable members run and have a \
+         leader, stop the member that fails writes within three minutes, so that its SDK clients move"
     };
     Finding::new(format!("durable writes fail through {members}: {reason}"), advice)
 }
