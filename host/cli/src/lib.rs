@@ -60,8 +60,7 @@ Environment:
 
 Manual:
   /usr/share/doc/muster/manual/index.html  Debian package
-  share/doc/muster/manual/index.html       tarball
-  host/docs/README.md                      source";
+  share/doc/muster/manual/index.html       tarball";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
