@@ -368,6 +368,7 @@ fn copying_the_old_file_back_stops_the_rollout() {
     copy("connects");
     let cluster = Cluster::start_with(1, |config| {
         fast_rollout(config)
+            .set("cluster", "bootstrap-expect", "1")
             .text("plugins.rollout", "shadow-time", "1h")
             .text("plugins.rollout", "stall-timeout", "1h")
             .text("plugins.rollout", "probation", "1h")
