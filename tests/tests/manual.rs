@@ -5,7 +5,7 @@ mod pages;
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::tls::TlsFiles;
-use pages::{Session, all_pages, blocks, pages_in, root, run_page, sessions};
+use pages::{Session, all_pages, blocks, pages_in, run_page, sessions};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;

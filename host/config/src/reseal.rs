@@ -183,9 +183,9 @@ impl ConfigService {
                     continue;
                 }
             }
-            count = count + 1;
-            bytes = bytes + record.size;
-            batch_bytes = batch_bytes + record.size;
+            count += 1;
+            bytes += record.size;
+            batch_bytes += record.size;
             if batch.len() >= MAX_BATCH_RECORDS || batch_bytes >= MAX_INLINE as u64 {
                 let length = batch.len();
                 let full = std::mem::take(&mut batch);

@@ -173,7 +173,7 @@ impl PluginFailures {
             code.clone_into(&mut failure.code);
             failure.message = error.to_string().chars().take(MAX_MESSAGE_CHARS).collect();
         }
-        failure.count = failure.count + 1;
+        failure.count += 1;
         failure.last = date;
         if is_lasting(failure) && !was_lasting {
             let PluginFailure { plugin, code, message, target, count, .. } = &*failure;

@@ -88,8 +88,8 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
                 )));
             }
         };
-        total = total + progress.encrypted;
-        plain = plain + progress.were_plain;
+        total += progress.encrypted;
+        plain += progress.were_plain;
         records += progress.records;
         if progress.remaining == 0 || progress.encrypted + progress.records == 0 {
             break progress;

@@ -47,7 +47,7 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Meta
                 is_map |= depth == 1;
                 if depth == 3 && root_keys == 1 {
                     item = Some(BTreeMap::new());
-                    items = items + 1;
+                    items += 1;
                 }
                 if items > max_items {
                     return Err(MetadataError::TooManyItems);

@@ -46,12 +46,12 @@ pub(super) fn run<R: Rows>(rows: &R, change: &Change, at: Millis) -> Result<Appl
             migration.findings = None;
             migration.holder = Some(holder.clone());
             migration.namespaces = namespaces.clone();
-            migration.renewals = migration.renewals + 1;
+            migration.renewals += 1;
             migration.reported = at;
         }
         Change::Renew { report, .. } => {
             migration.report = report.clone();
-            migration.renewals = migration.renewals + 1;
+            migration.renewals += 1;
             migration.reported = at;
         }
         Change::Release { .. } => migration.holder = None,

@@ -50,7 +50,7 @@ impl<'a> Scanner<'a> {
         let c = self.peek()?;
         self.mark.offset += c.len_utf8();
         if is_break(c) {
-            self.mark.line = self.mark.line + 1;
+            self.mark.line += 1;
             self.mark.column = 1;
         } else if c != '\u{feff}' {
             self.mark.column += 1;

@@ -153,7 +153,7 @@ impl Naming {
         let is_best_source = distro.view.is_serving(from) && (has_begun || !has_alternative);
         if is_best_source && *retries < MAX_RETRIES {
             *until = now + LOAD_TIMEOUT;
-            *retries = *retries + 1;
+            *retries += 1;
             // If the first response is only late, two overlapping series of pages would each
             // cause further requests.
             let request = DistroMessage::load(after.clone(), None, 0);

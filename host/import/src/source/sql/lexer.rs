@@ -95,7 +95,7 @@ impl<'a> Lexer<'a> {
     fn peek(&mut self, offset: usize) -> Result<Option<u8>, Error> {
         while self.start + offset >= self.end {
             self.buffer.copy_within(self.start..self.end, 0);
-            self.end = self.end - self.start;
+            self.end -= self.start;
             self.start = 0;
             match self.input.read(&mut self.buffer[self.end..]) {
                 Ok(0) => return Ok(None),
