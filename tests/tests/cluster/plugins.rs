@@ -360,12 +360,15 @@ fn signed_file_in_one_members_directory_activates_on_all() {
 #[test]
 fn copying_the_old_file_back_stops_the_rollout() {
     let dir = TempDir::new().expect("a temporary directory");
-    let copy = |version: &str| {
-        std::fs::write(dir.path().join("next"), component(version)).expect("written");
+    let old = component("connects");
+    // An empty custom section changes only the digest.
+    let new = [&old[..], b"\x00\x02\x01x"].concat();
+    let copy = |content: &[u8]| {
+        std::fs::write(dir.path().join("next"), content).expect("written");
         std::fs::rename(dir.path().join("next"), dir.path().join("guest.wasm")).expect("renamed");
     };
     std::fs::write(dir.path().join("guest.toml"), MANIFEST).expect("written");
-    copy("connects");
+    copy(&old);
     let cluster = Cluster::start_with(1, |config| {
         fast_rollout(config)
             .set("cluster", "bootstrap-expect", "1")
@@ -385,13 +388,13 @@ fn copying_the_old_file_back_stops_the_rollout() {
         })
     };
     for reaches_probation in [false, true] {
-        copy("counts_calls");
+        copy(&new);
         wait_for_stage("shadow");
         if reaches_probation {
             cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollout?name=guest&to=active").data();
             wait_for_stage("probation");
         }
-        copy("connects");
+        copy(&old);
         wait_all_active(&cluster, active.as_str().expect("a digest"));
     }
 }
