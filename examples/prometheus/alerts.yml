@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
-          runbook: operations/troubleshooting.html#the-node-does-not-start
+          runbook: operations/troubleshooting.html#a-member-is-down
 
       - alert: MusterNotReady
         expr: muster_ready == 0
