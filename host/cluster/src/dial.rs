@@ -100,6 +100,8 @@ impl ClusterHub {
         let members = self.store().status().members;
         let address = to_raft_address(&hello.address);
         self.ensure_same_group(hello).is_err()
+            // Standalone nodes all have the same id, so a reinstalled machine can have that of a member.
+            && !hello.is_founder
             && members.iter().any(|member| member.id == hello.id && member.address == address)
             && *self.store().join_state().borrow() != JoinState::CaughtUp
     }

@@ -9,6 +9,7 @@
 
 use super::frame::StatusReport;
 use super::hub::ClusterHub;
+use muster_core::cluster::fitness::Defect;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_raft::{MembershipError, RaftGroupId, RaftRole, RaftStatus};
 use std::collections::{BTreeMap, BTreeSet};
@@ -179,8 +180,12 @@ impl ClusterHub {
             self.options().members.set_info("raftMetaData", raft_info(&status));
             let mut snapshot = self.membership_snapshot(&status);
             self.exclude_removed_members(&mut snapshot, &mut disconnected).await;
+            let defect = self.store().fitness().defect;
+            let may_be_outsider = matches!(defect, Some(Defect::Starting | Defect::Refused));
             match &snapshot.next_action() {
                 MembershipAction::Nothing => {}
+                // An outsider would take an empty node that is meant for the cluster into its own group.
+                MembershipAction::Admit(..) if may_be_outsider => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
                     Err(error) => tracing::error!(%error, "failed to bootstrap raft group"),

@@ -243,6 +243,7 @@ impl ClusterHub {
             address: self.options.address.clone(),
             claim: Some(claim),
             standing: self.store().fitness().standing(),
+            is_founder: self.store().is_founder(),
         })
     }
 

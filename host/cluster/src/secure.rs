@@ -102,6 +102,9 @@ pub(super) struct PeerHello {
     /// Decides which of two members of different Raft groups withdraws.
     #[serde(default)]
     pub(super) standing: Standing,
+    /// Whether it started its group without data. Releases before 0.6.0 omit it.
+    #[serde(default)]
+    pub(super) is_founder: bool,
 }
 
 /// Error returned when the handshake fails.
@@ -323,6 +326,7 @@ mod tests {
             address: format!("10.0.0.{id}:8848"),
             claim: None,
             standing: Standing::Proven,
+            is_founder: false,
         }
     }
 

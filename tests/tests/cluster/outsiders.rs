@@ -1,7 +1,7 @@
 //! Nodes that the cluster rejects: those with another secret or another Raft group, and removed members.
 
 use muster_tests::login::bootstrap_admin;
-use muster_tests::node::binary;
+use muster_tests::node::{binary, copy_dir};
 use muster_tests::observe::{
     assert_withdrawn, ports, wait_all_list_ports, wait_all_up, wait_for_fitness, wait_for_leader,
 };
@@ -55,7 +55,7 @@ fn member_with_another_secret_withdraws_even_if_the_other_has_no_quorum() {
 }
 
 #[test]
-fn clusters_that_share_a_secret_and_list_each_other_exchange_no_data() {
+fn node_with_a_group_of_its_own_withdraws_and_exchanges_no_data() {
     let cluster = Cluster::start_partial(2, 3);
     cluster.node(0).post(instance(1)).ok();
     // The third node forms a group of its own before it lists the others.
@@ -65,6 +65,7 @@ fn clusters_that_share_a_secret_and_list_each_other_exchange_no_data() {
     wait_all_up(&cluster);
     let foreign = Node::with(settings);
     wait_for_fitness(&foreign, "fit");
+    foreign.post(instance(2)).ok();
     cluster.invite(2);
 
     for node in [cluster.node(0), &foreign] {
@@ -72,13 +73,34 @@ fn clusters_that_share_a_secret_and_list_each_other_exchange_no_data() {
             wait_for_output(node, "status", 1, &["is not connected: it belongs to another Raft group"]);
         assert!(!output.contains("quorum"), "{output}");
     }
-    foreign.post(instance(2)).ok();
-    foreign.delete(instance(1)).ok();
+    wait_for_fitness(&foreign, "refused");
     wait_all_list_ports(&cluster, "orders", &[1], DEADLINE);
     never(Duration::from_secs(6), || {
-        let seen = [cluster.node(0), cluster.node(1), &foreign].map(|node| ports(node, "orders"));
-        ensure(seen == [[1], [1], [2]], || format!("{seen:?}"))
+        let seen = [0, 1].map(|index| ports(cluster.node(index), "orders"));
+        ensure(seen == [[1], [1]], || format!("{seen:?}"))
     });
+}
+
+#[test]
+fn reinstalled_first_member_that_ran_standalone_takes_no_write_and_displaces_no_member() {
+    let standalone_data = || {
+        let mut node = Node::start();
+        node.stop();
+        node.copy_data()
+    };
+    let mut cluster = Cluster::start_with_data(3, |data| copy_dir(standalone_data().path(), data));
+    wait_for_leader(&cluster, 3);
+    cluster.stop(0);
+    // The new data has the member's id, as that of every standalone node does.
+    cluster.restore_data(0, &standalone_data());
+    cluster.revive(0);
+    assert_eq!(cluster.node(0).post("/nacos/v1/cs/configs?dataId=lost&group=shop&content=1").status, 503);
+    assert_withdrawn(cluster.node(0));
+
+    cluster.stop(1);
+    cluster.revive(1);
+    wait_for_fitness(cluster.node(1), "fit");
+    assert_withdrawn(cluster.node(0));
 }
 
 #[test]

@@ -57,6 +57,7 @@ systemctl() {
     case "$*" in
         'start muster' | 'enable --now muster') start_service ;;
         'stop muster' | 'disable --now muster') stop_service TERM ;;
+        'enable muster') ;;
         'restart muster')
             stop_service TERM
             start_service

@@ -45,6 +45,8 @@ pub(crate) struct GroupState {
     number: AtomicU64,
     /// Whether this node bootstrapped the group, or began to.
     bootstrapped: AtomicBool,
+    /// Whether the group is the result of a recovery on this node.
+    was_recovered: bool,
     /// Held while this node bootstraps the group, which starts an election just before it sets the id.
     pub(crate) bootstrapping: tokio::sync::Mutex<()>,
 }
@@ -53,15 +55,18 @@ impl GroupState {
     pub(crate) async fn read(db: Arc<Db>) -> Result<Arc<Self>, DbError> {
         let stored = blocking(&db, |db| {
             db.read(|txn| {
-                Ok((get_meta::<RaftGroupId>(txn, meta::GROUP)?, get_meta::<bool>(txn, meta::BOOTSTRAPPED)?))
+                let is_set = |key| get_meta::<bool>(txn, key).map(Option::unwrap_or_default);
+                let group = get_meta::<RaftGroupId>(txn, meta::GROUP)?;
+                Ok((group, is_set(meta::BOOTSTRAPPED)?, is_set(meta::RECOVERED)?))
             })
         });
-        let (group, bootstrapped) = stored.await?;
+        let (group, bootstrapped, was_recovered) = stored.await?;
         let number = AtomicU64::new(group.map_or(0, |group| group.0.get()));
         Ok(Arc::new(Self {
             db,
             number,
-            bootstrapped: bootstrapped.unwrap_or(false).into(),
+            bootstrapped: bootstrapped.into(),
+            was_recovered,
             bootstrapping: tokio::sync::Mutex::default(),
         }))
     }
@@ -78,6 +83,10 @@ impl GroupState {
 
     pub(crate) fn is_bootstrapper(&self) -> bool {
         self.bootstrapped.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_founder(&self) -> bool {
+        self.is_bootstrapper() && !self.was_recovered
     }
 
     pub(crate) fn get(&self) -> Option<RaftGroupId> {

@@ -129,6 +129,7 @@ fn reset_group(db: &Db, group: RaftGroupId, membership: MembershipRecord) -> Res
     // One transaction: a crash leaves the old group or the new one.
     db.write(Durability::Immediate, |txn: &WriteTransaction| {
         put_meta(txn, meta::GROUP, &group)?;
+        put_meta(txn, meta::RECOVERED, &true)?;
         put_meta(txn, meta::APPLIED, &covers)?;
         put_meta(txn, meta::COMMITTED, &last)?;
         put_meta(txn, meta::PURGED, &last)?;

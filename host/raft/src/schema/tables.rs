@@ -53,6 +53,8 @@ pub(crate) mod meta {
     pub(crate) const GROUP: &str = "group";
     /// Set if this node bootstrapped the group, on a release that supports users.
     pub(crate) const BOOTSTRAPPED: &str = "founded";
+    /// Set if a recovery has given this node a new group. Releases before 0.6.0 did not set it.
+    pub(crate) const RECOVERED: &str = "recovered";
     /// The last vote, `VoteRecord`.
     pub(crate) const VOTE: &str = "vote";
     /// The last entry known to be committed, `LogIdRecord`; may lag, never leads.

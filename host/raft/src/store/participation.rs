@@ -72,6 +72,12 @@ impl Store {
         })
     }
 
+    /// Returns whether this node started its current group without data, as a standalone node does.
+    /// A restored or recovered node did not.
+    pub fn is_founder(&self) -> bool {
+        self.0.context.network.group.is_founder()
+    }
+
     /// Returns whether `id` was removed from the group, or `None` if that is not known, as while a membership
     /// change is being applied.
     pub fn was_removed(&self, id: u64) -> BoxFuture<'_, Option<bool>> {

@@ -7,6 +7,7 @@ use muster_cluster::{MemberLinks, MemberRoster};
 use muster_config::ConfigService;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::{DataState, Defect, Fitness, FitnessTracker, Observation};
+use muster_core::cluster::write_failure::NO_LEADER;
 use muster_raft::{IdentityRejection, JoinState, NotLoaded, ProposeError, RaftRole, RaftStatus, Store};
 use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
@@ -68,9 +69,12 @@ impl FitnessMonitor {
         let not_loaded = self.store.check_loaded().err();
         let raft = self.store.status();
         let peers = self.store.take_peer_progress();
+        let voters = raft.members.iter().filter(|member| member.voter).map(|member| member.id);
         let seen = Observation {
             data: data_state(not_loaded.as_ref(), &join_state),
             has_quorum: self.reaches_leader(&raft),
+            is_sole_voter: voters.eq([raft.node_id]),
+            is_founder: self.store.is_founder(),
             applied: raft.last_applied.unwrap_or(0),
             committed: peers.applied,
             heard_fit_peer: peers.is_fit,
@@ -103,7 +107,7 @@ impl FitnessMonitor {
         self.status.data_current.set(unless(fitness.is_current()));
         self.status.data_loaded.set(not_loaded.or_else(|| unless(!fitness.is_withdrawn)));
         let is_stalled = !fitness.has_quorum && self.store.is_disk_stalled();
-        let stalled = is_stalled.then(|| "no leader, and its disk does not complete a write".to_owned());
+        let stalled = is_stalled.then(|| format!("{NO_LEADER}, and its disk does not complete a write"));
         let unwritable = stalled.or_else(|| unwritable_reason(self.store.is_writable().err(), &raft));
         self.status.writes_possible.set(unwritable.or(stale));
         self.status.set_fitness(fitness);
@@ -195,7 +199,7 @@ fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option
         (Some(ProposeError::NoLeader), _) if voters == 0 => Some("this node belongs to no group yet".into()),
         (Some(ProposeError::NoLeader), _) => {
             let needed = voters / 2 + 1;
-            Some(format!("no leader: a quorum of {needed} of the {voters} voters must reach each other"))
+            Some(format!("{NO_LEADER}: a quorum of {needed} of the {voters} voters must reach each other"))
         }
         (refusal, _) => refusal.map(|refusal| refusal.to_string()),
     }

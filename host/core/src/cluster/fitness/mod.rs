@@ -160,6 +160,10 @@ pub struct Observation {
     pub data: DataState,
     /// Whether it is in contact with a leader that has a quorum.
     pub has_quorum: bool,
+    /// Whether it is the only voter of its group, as after running standalone or after a restore.
+    pub is_sole_voter: bool,
+    /// Whether it started its group without data. A restored or recovered member did not.
+    pub is_founder: bool,
     /// The log index that it has applied.
     pub applied: u64,
     /// The highest index that another member is known to have applied.
@@ -178,12 +182,23 @@ pub struct Observation {
 
 impl Observation {
     /// Returns whether the members that reject this one are the cluster, rather than the outsiders.
-    fn is_outsider(&self) -> bool {
+    fn is_outsider(&self, was_outsider: bool) -> bool {
         let count = |least: Standing| self.rejected_by.iter().filter(|peer| **peer >= least).count();
+        let is_majority = |least: Standing| count(least) * 2 > self.members;
+        if self.is_sole_voter && self.is_founder {
+            // A former standalone node. Of two such nodes the later one yields, because a node contacts the
+            // listed members before it first reports that it serves.
+            return count(Standing::Proven) > 0;
+        }
+        if self.is_sole_voter {
+            // An operator chose its data, so it yields only to a working cluster. An election there, during
+            // which no member is fit, must not put it back in service.
+            return is_majority(if was_outsider { Standing::Proven } else { Standing::Fit });
+        }
         match self.data {
             _ if self.has_quorum => false,
             // A quorum has accepted it before, so it yields only to another.
-            DataState::CaughtUp => count(Standing::Fit) * 2 > self.members,
+            DataState::CaughtUp => is_majority(Standing::Fit),
             _ => count(Standing::Proven) > 0,
         }
     }
@@ -206,6 +221,7 @@ impl Streak {
 pub struct FitnessTracker {
     backlog: Backlog,
     is_stale: bool,
+    is_outsider: bool,
     better_peer_heard_at: Option<Millis>,
     with_better_peer: Streak,
     /// The member has no leader, and a better member is known.
@@ -227,11 +243,12 @@ impl FitnessTracker {
         let behind_for = self.backlog.observe(now, seen.applied, seen.committed);
         let behind_for = behind_for.max(self.left_out.observe(now, !has_quorum && has_better_peer));
         self.is_stale = behind_for >= if self.is_stale { CAUGHT_UP_WITHIN } else { STALE_AFTER };
+        self.is_outsider = seen.is_outsider(self.is_outsider);
         let unfit = match data {
             DataState::Damaged => Some((Defect::Damaged, has_better_peer)),
             DataState::Refused => Some((Defect::Refused, true)),
             DataState::Removed => Some((Defect::Removed, true)),
-            _ if seen.is_outsider() => Some((Defect::Refused, true)),
+            _ if self.is_outsider => Some((Defect::Refused, true)),
             DataState::Missing => Some((Defect::Starting, seen.members > 1)),
             _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
             DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),

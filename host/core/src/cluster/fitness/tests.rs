@@ -22,6 +22,8 @@ fn at(applied: u64, committed: u64) -> Observation {
     Observation {
         data: DataState::CaughtUp,
         has_quorum: true,
+        is_sole_voter: false,
+        is_founder: false,
         applied,
         committed,
         heard_fit_peer: true,
@@ -142,6 +144,26 @@ fn of_members_that_reject_each_other_the_outsider_withdraws() {
     assert_eq!(withdrawals(&[running(1), down, restarted(2)]), [false, true]);
     assert_eq!(withdrawals(&[running(1), restarted(2), restarted(2)]), [true, false, false]);
     assert_eq!(withdrawals(&[running(1), restarted(2), restarted(3)]), [false, true, true]);
+}
+
+#[test]
+fn former_standalone_node_yields_to_any_serving_member_and_a_restored_one_to_a_fit_majority() {
+    let seen = |is_founder, second| Observation {
+        has_quorum: true,
+        is_sole_voter: true,
+        is_founder,
+        rejected_by: match second {
+            0..10 => vec![Standing::Proven],
+            10..20 => vec![Standing::Fit],
+            20..30 => vec![Standing::Fit; 2],
+            // The others elect a leader.
+            30..40 => vec![Standing::Proven; 2],
+            _ => vec![Standing::Unproven; 2],
+        },
+        ..alone(DataState::CaughtUp)
+    };
+    assert_eq!(history(|second| seen(true, second)), "0: refused withdrawn, 40: fit");
+    assert_eq!(history(|second| seen(false, second)), "0: fit, 20: refused withdrawn, 40: fit");
 }
 
 #[test]
