@@ -297,12 +297,20 @@ impl Naming {
         let services = &self.registry.services;
         self.orphans
             .retain(|row, _| !matches!(row, RowKey::Service(service) if services.contains_key(service)));
-        if !self.is_loaded() {
-            // Their instances may not have arrived yet.
+        if !self.is_loaded() || !self.fitness.is_fresh() {
+            // Their instances may not have arrived yet, or be with members that this one cannot hear.
             return self.orphans.values_mut().for_each(|since| *since = now);
         }
         let is_starting = self.is_in_restart_hold(now);
         for (row, since) in &mut self.orphans {
+            // A service with only last-known instances has no stored snapshot to find them in.
+            if let RowKey::Overlay(service, _) = row
+                && !services.contains_key(service)
+                && self.registry.last_known.contains_service(service)
+            {
+                *since = now;
+                continue;
+            }
             // Facts outlive their instance after a lost write.
             // While the node starts, it may only be missing here.
             if !is_starting && let RowKey::Overlay(service, id) = row {

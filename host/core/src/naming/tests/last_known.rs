@@ -145,6 +145,20 @@ fn overlays_apply_to_last_known_instances_and_do_not_expire() {
 }
 
 #[test]
+fn overlay_expires_only_after_the_last_known_instances_of_its_service_are_gone() {
+    let mut node = node_with_last_known(vec![at(80)]);
+    node.propose(Command::SetOverlay {
+        service: web(),
+        metadata_id: at(80).metadata_id(),
+        overlay: Some(OVERLAY),
+    });
+    node.run_to(100_000);
+    assert_eq!((last_known_count(&node), node.rows.0.len()), (0, 1));
+    node.run_to(130_000);
+    assert_eq!(node.rows.0.len(), 0);
+}
+
+#[test]
 fn service_with_last_known_instances_cannot_be_deleted() {
     let mut node = node_with_last_known(vec![at(80)]);
     let result = node.step(|naming, _| naming.delete_service(&web()));
