@@ -22,6 +22,8 @@ pub struct RolloutView {
     pub previous: Option<PluginDigests>,
     /// Whether there is a version to roll back to.
     pub has_previous: bool,
+    /// Whether this node rolls the plugin out by itself.
+    pub is_local: bool,
     /// Whether an operator has quarantined the plugin.
     pub disabled: bool,
     /// The candidate, which during probation is the active version.

@@ -52,6 +52,10 @@ types! {
         /// Null if the member did not report them; releases before 0.6.0 do not.
         #[serde(default)]
         pub skipped_files: Option<Vec<SkippedPluginFile>>,
+        /// Whether the member rolls out one of these plugins by itself, so that a command reaches no other
+        /// member. Only the responding member reports it, since 0.6.0, for plugins that had a rollout.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub local_rollout: Option<bool>,
     }
 
     /// A file in `plugins.directory` that is not used. A member lists at most 100.

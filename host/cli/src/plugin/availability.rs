@@ -1,4 +1,4 @@
-//! Tells which members lack a plugin or run another version, and which files they skip.
+//! Tells which members lack a plugin, and which files they skip.
 
 use crate::node_api::NodeClient;
 use futures_util::future::join_all;
@@ -7,27 +7,27 @@ use muster_api::plugins::{
 };
 use muster_command::warn;
 use muster_core::plugin::PluginKind;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Longer than the 3 s for which a node waits for the other members.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time in which members apply a replicated decision.
-const REPLICATION_TIME: Duration = Duration::from_secs(1);
 
-/// Warns of each check among `types` that a member lacks, or may lack.
-pub(crate) async fn warn_of_missing_checks(server: &NodeClient, types: &[&str]) {
+/// Warns of each check among `types` that a member lacks, or may lack. Returns whether there is one.
+pub(crate) async fn warn_of_missing_checks(server: &NodeClient, types: &[&str]) -> bool {
     let bundled = muster_rollout::plugins::bundled().unwrap_or_default();
     let is_built_in = |name: &str| {
         let identity = (PluginKind::HealthCheck, name.to_owned());
         name.eq_ignore_ascii_case("NONE") || bundled.iter().any(|plugin| plugin.identity() == identity)
     };
     let names: BTreeSet<&str> = types.iter().copied().filter(|name| !is_built_in(name)).collect();
-    let warnings = join_all(names.into_iter().map(|name| ask_members(server, name))).await;
+    let (are_on_all, warnings): (Vec<_>, Vec<_>) =
+        join_all(names.into_iter().map(|name| ask_members(server, name))).await.into_iter().unzip();
     warnings.into_iter().flatten().for_each(warn);
+    are_on_all.contains(&false)
 }
 
-async fn list_members(server: &NodeClient, name: &str) -> Result<Vec<MemberPlugins>, String> {
+pub(super) async fn list_members(server: &NodeClient, name: &str) -> Result<Vec<MemberPlugins>, String> {
     let request = ListPluginVersions { name: Some(name.into()), scope: Some("cluster".into()) };
     let response = server.send(&request, |request| request.with_timeout(REQUEST_TIMEOUT)).await;
     match response.map(|list| list.data) {
@@ -37,50 +37,19 @@ async fn list_members(server: &NodeClient, name: &str) -> Result<Vec<MemberPlugi
     }
 }
 
-async fn ask_members(server: &NodeClient, name: &str) -> Vec<String> {
+/// Returns whether every member is known to run a check, and the warnings about it.
+async fn ask_members(server: &NodeClient, name: &str) -> (bool, Vec<String>) {
     match list_members(server, name).await {
-        Ok(members) => check_warnings(&members, name),
-        Err(cause) => vec![format!("cannot tell whether every member has the check {name}: {cause}")],
+        Ok(members) => (is_check_on_all(&members, name), check_warnings(&members, name)),
+        Err(cause) => {
+            (false, vec![format!("cannot tell whether every member has the check {name}: {cause}")])
+        }
     }
 }
 
-/// Warns if the members disagree on a plugin. Each rolls out an unsigned file by itself, and behind a load
-/// balancer the caller cannot tell which of them got a command.
-pub(super) async fn warn_of_different_versions(server: &NodeClient, name: &str) {
-    let mut members = list_members(server, name).await;
-    if members.as_ref().is_ok_and(|members| version_difference(members).is_some()) {
-        tokio::time::sleep(REPLICATION_TIME).await;
-        members = list_members(server, name).await;
-    }
-    match members.map(|members| version_difference(&members)) {
-        Ok(None) => {}
-        Ok(Some(difference)) => warn(format!(
-            "the members differ: {difference}. For an unsigned file, this command reaches one member. \
-             Repeat it with --server for each member that needs it, not through a load balancer."
-        )),
-        Err(cause) => warn(format!("cannot tell whether this has reached every member: {cause}")),
-    }
-}
-
-/// Lists the members by their versions, unless all have the same.
-fn version_difference(members: &[MemberPlugins]) -> Option<String> {
-    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for member in members {
-        let versions = plugins(member).iter().flat_map(|plugin| &plugin.versions);
-        let in_use: Vec<_> = versions
-            .filter(|version| !matches!(version.state, State::Failed | State::Withdrawn))
-            .map(|version| format!("{:.12} {}", version.sha256, version.state))
-            .collect();
-        let summary = match member.plugins {
-            None => "not known".to_owned(),
-            Some(_) if in_use.is_empty() => "no version".to_owned(),
-            Some(_) => in_use.join(" and "),
-        };
-        groups.entry(summary).or_default().push(&member.member);
-    }
-    let lines: Vec<_> =
-        groups.iter().map(|(summary, members)| format!("{summary} on {}", members.join(", "))).collect();
-    (lines.len() > 1).then(|| lines.join("; "))
+fn is_check_on_all(members: &[MemberPlugins], name: &str) -> bool {
+    members.iter().all(|member| member.plugins.is_some())
+        && lacking(members, PluginKind::HealthCheck.world(), name).is_none()
 }
 
 fn check_warnings(members: &[MemberPlugins], name: &str) -> Vec<String> {
@@ -163,10 +132,9 @@ mod tests {
         assert_eq!(lines[1..], ["the plugins of d are not known: unreachable"]);
         assert!(check_warnings(&members[..1], "ping").is_empty());
         assert!(check_warnings(&members[1..3], "ping").is_empty());
-        assert_eq!(
-            version_difference(&members).unwrap(),
-            "0a active on a, c; no version on b; not known on d"
-        );
-        assert_eq!(version_difference(&members[..1]), None);
+        assert!(is_check_on_all(&members[..1], "ping"));
+        for index in 1..4 {
+            assert!(!is_check_on_all(&members[index..=index], "ping"));
+        }
     }
 }

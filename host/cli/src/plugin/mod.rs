@@ -1,6 +1,7 @@
 //! `muster plugin`: manages the plugins of a running node. The tools for authors are in `muster-authoring`.
 
 mod availability;
+mod decision;
 mod filters;
 mod grants;
 mod labels;

@@ -4,6 +4,7 @@
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
+use super::decision::Decision;
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
@@ -88,24 +89,27 @@ impl PluginNameArgs {
         PluginParams { name: self.name.clone(), kind: self.kind.clone() }
     }
 
-    /// Sends a decision on a rollout, and warns if it has not reached every member.
-    fn decide(&self, command: &impl Route) -> Result<u8, Failure> {
+    /// Sends a decision on a rollout, and fails unless it has reached every member.
+    fn decide(&self, command: &impl Route, decision: Decision) -> Result<u8, Failure> {
         runtime()?.block_on(async {
-            let code = self.call_and_print(command).await?;
-            availability::warn_of_different_versions(&self.server, &self.name).await;
-            Ok(code)
+            self.server.call(command).await?;
+            let members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
+            self.print(
+                members.iter().map(availability::plugins).find(|all| !all.is_empty()).unwrap_or_default(),
+            )
         })
     }
 
+    /// Sends a command that is always replicated, and prints the plugin's resulting status.
     fn send(&self, command: &impl Route) -> Result<u8, Failure> {
-        runtime()?.block_on(self.call_and_print(command))
+        runtime()?.block_on(async {
+            self.server.call(command).await?;
+            self.print(&fetch_plugins(&self.server, &self.name).await?)
+        })
     }
 
-    /// Sends a command and prints the plugin's resulting status.
-    async fn call_and_print(&self, command: &impl Route) -> Result<u8, Failure> {
-        self.server.call(command).await?;
-        let plugins = fetch_plugins(&self.server, &self.name).await?;
-        print_line(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
+    fn print(&self, plugins: &[PluginVersions]) -> Result<u8, Failure> {
+        print_line(&as_text(select(plugins, self.kind.as_deref(), &self.name)?));
         Ok(exit::OK)
     }
 }
@@ -128,6 +132,9 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
         print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
+        if request.signature.is_none() && (install.wait || install.approve.is_some()) {
+            Decision::SelectVersion.confirm(server, &name, Some(kind.world())).await?;
+        }
         if install.wait {
             return wait_for_rollout(server, &name, kind.world(), &stored).await;
         }
@@ -216,15 +223,15 @@ fn unknown_plugin(name: &str) -> Failure {
 }
 
 pub(super) fn accept(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.decide(&AcceptPlugin { plugin: plugin.params() })
+    plugin.decide(&AcceptPlugin { plugin: plugin.params() }, Decision::Accept)
 }
 
 pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Failure> {
-    plugin.send(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) })
+    plugin.decide(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) }, Decision::Promote)
 }
 
 pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.decide(&RollBackPlugin { plugin: plugin.params() })
+    plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::SelectVersion)
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {

@@ -72,15 +72,19 @@ async fn cluster_versions(
             error: plugins.is_none().then(|| "unreachable or not responding".into()),
             plugins,
             skipped_files,
+            local_rollout: None,
         }
     });
     let others = futures_util::future::join_all(requests).await;
+    let views = call.app.rollouts.views();
+    let listed = views.iter().filter(|view| request.name.as_ref().is_none_or(|name| *name == view.name));
     let local_entry = MemberPlugins {
         member: call.app.members.address().to_string(),
         state: members.first().map(|member| member.state.as_str().into()),
         plugins: Some(local),
         error: None,
         skipped_files: Some(call.app.plugin_status.skipped_files(request.name.as_deref())),
+        local_rollout: listed.map(|view| view.is_local).max(),
     };
     std::iter::once(local_entry).chain(others).collect()
 }

@@ -320,6 +320,7 @@ impl RolloutTask {
                 active: entry.and_then(|entry| entry.active.clone()),
                 previous: entry.and_then(|entry| entry.previous.clone()),
                 has_previous: entry.is_some_and(|entry| entry.has_previous),
+                is_local: self.is_local(identity),
                 disabled: entry.is_some_and(|entry| entry.disabled),
                 candidate: plugin.candidate.as_ref().map(LocalCandidate::view),
                 rolled_back: plugin.rolled_back().to_vec(),

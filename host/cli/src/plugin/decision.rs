@@ -1,0 +1,159 @@
+//! Verifies that a decision on a rollout has reached every member.
+//!
+//! Each member rolls out an unsigned file by itself, and behind a load balancer the caller cannot tell which
+//! of them got a command.
+
+use super::availability::{list_members, plugins};
+use crate::Failure;
+use crate::node_api::NodeClient;
+use muster_api::plugins::{MemberPlugins, PluginVersion, PluginVersionState as State, PluginVersions};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Time in which members apply a decision.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy)]
+pub(super) enum Decision {
+    Accept,
+    Promote,
+    /// An installation or a rollback, after which all members must have the same version.
+    SelectVersion,
+}
+
+impl Decision {
+    /// Returns each member's versions of a plugin, or fails if a member may still need this decision.
+    pub(super) async fn confirm(
+        self,
+        server: &NodeClient,
+        name: &str,
+        kind: Option<&str>,
+    ) -> Result<Vec<MemberPlugins>, Failure> {
+        let mut members = read_members(server, name, kind).await?;
+        if !self.is_complete(&members) {
+            tokio::time::sleep(SETTLING_TIME).await;
+            members = read_members(server, name, kind).await?;
+        }
+        if self.is_complete(&members) {
+            return Ok(members);
+        }
+        Err(Failure::failed(format!(
+            "the command has not reached every member:\n{}\nEach member rolls out an unsigned file by \
+             itself. Repeat the command with --server for each member that needs it, not through a load \
+             balancer.",
+            describe(&members)
+        )))
+    }
+
+    fn is_complete(self, members: &[MemberPlugins]) -> bool {
+        let all = || members.iter().flat_map(plugins);
+        // A member that is down gets a replicated decision when it returns.
+        let is_replicated = members.iter().any(|member| member.local_rollout == Some(false));
+        if is_replicated || members.len() == 1 {
+            return true;
+        }
+        let is_applied = match self {
+            Self::Accept => all().all(|plugin| !has_candidate(plugin) || is_accepted(plugin)),
+            Self::Promote => !all().any(has_candidate),
+            Self::SelectVersion => all().map(digests).collect::<BTreeSet<_>>().len() <= 1,
+        };
+        is_applied && members.iter().all(|member| member.plugins.is_some())
+    }
+}
+
+async fn read_members(
+    server: &NodeClient,
+    name: &str,
+    kind: Option<&str>,
+) -> Result<Vec<MemberPlugins>, Failure> {
+    let mut members = list_members(server, name).await.map_err(|cause| {
+        Failure::failed(format!(
+            "one member has executed the command, but the state of the others is not known: {cause}. See \
+             `muster plugin status {name} --cluster` before you repeat it"
+        ))
+    })?;
+    for plugins in members.iter_mut().filter_map(|member| member.plugins.as_mut()) {
+        plugins.retain(|plugin| kind.is_none_or(|kind| plugin.kind == kind));
+    }
+    Ok(members)
+}
+
+/// Returns the active version, and then the candidate.
+fn in_use(plugin: &PluginVersions) -> impl Iterator<Item = &PluginVersion> {
+    plugin.versions.iter().filter(|version| !matches!(version.state, State::Failed | State::Withdrawn))
+}
+
+/// Returns the digests of the version that a member runs once its rollout is over.
+fn digests(plugin: &PluginVersions) -> Option<(&str, Option<&str>)> {
+    in_use(plugin).last().map(|version| (version.sha256.as_str(), version.manifest_sha256.as_deref()))
+}
+
+fn has_candidate(plugin: &PluginVersions) -> bool {
+    in_use(plugin).any(|version| !matches!(version.state, State::Active | State::Quarantined))
+}
+
+fn is_accepted(plugin: &PluginVersions) -> bool {
+    plugin.rollout.as_ref().is_some_and(|rollout| rollout.accepted)
+}
+
+/// Lists the members by their versions.
+fn describe(members: &[MemberPlugins]) -> String {
+    let label = |version: &PluginVersion| {
+        let number = version.version.as_ref().map(|number| format!("{number} ")).unwrap_or_default();
+        format!("{number}{:.12} {}", version.sha256, version.state)
+    };
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for member in members {
+        let versions: Vec<_> = plugins(member).iter().flat_map(in_use).map(label).collect();
+        let summary = match &member.plugins {
+            None => "not known".to_owned(),
+            Some(_) if versions.is_empty() => "no version".to_owned(),
+            Some(plugins) if plugins.iter().any(is_accepted) => versions.join(" and ") + ", accepted",
+            Some(_) => versions.join(" and "),
+        };
+        groups.entry(summary).or_default().push(&member.member);
+    }
+    let lines = groups.iter().map(|(summary, members)| format!("  {}: {summary}", members.join(", ")));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A member without versions is down.
+    fn member(is_local: bool, versions: &[(&str, State)]) -> MemberPlugins {
+        let version = |&(sha256, state): &(&str, State)| PluginVersion {
+            sha256: sha256.into(),
+            state,
+            ..Default::default()
+        };
+        let plugin =
+            PluginVersions { versions: versions.iter().map(version).collect(), ..Default::default() };
+        let plugins = (!versions.is_empty()).then(|| vec![plugin]);
+        MemberPlugins {
+            member: "a".into(),
+            state: None,
+            plugins,
+            error: None,
+            skipped_files: None,
+            local_rollout: Some(is_local),
+        }
+    }
+
+    #[test]
+    fn a_local_decision_is_complete_only_once_every_member_has_it() {
+        let paused: &[_] = &[("old", State::Active), ("new", State::Paused)];
+        let withdrawn: &[_] = &[("old", State::Active), ("new", State::Withdrawn)];
+        let active: &[_] = &[("new", State::Active)];
+        let down: &[(&str, State)] = &[];
+        for (decision, done) in
+            [(Decision::Accept, active), (Decision::Promote, active), (Decision::SelectVersion, withdrawn)]
+        {
+            for (other, expected) in [(done, true), (paused, false), (down, false)] {
+                assert_eq!(decision.is_complete(&[member(true, done), member(true, other)]), expected);
+                assert!(decision.is_complete(&[member(false, done), member(false, other)]));
+            }
+        }
+    }
+}
