@@ -55,6 +55,7 @@ fn binding_is_compared_forced_and_undone_across_a_restart() {
     let _client = register(&node, &targets);
     prints(&node, 0, "check bind HTTP path=/a --dry-run", "web 1/2 1 would fail");
     exits(&node, 1, "check bind HTTP path=/a --dry-run --exit-code");
+    prints(&node, 1, "check bind HTTP --service typo --dry-run --exit-code", "covers no instance");
     prints(&node, 1, "check bind HTTP path=/a", "pass --force");
     let body = json!({"scope": {"namespace": "public"}, "check": {"healthChecker": {"type": "HTTP"}}});
     node.send(&Request::new("POST", format!("{BINDINGS}/bind")).json(&body)).has(409, "would fail");

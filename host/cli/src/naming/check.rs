@@ -83,7 +83,7 @@ pub(crate) struct BindingArgs {
 #[derive(Debug, clap::Args)]
 #[command(mut_args = DryRunArgs::help(
     "Print what would change, and save nothing",
-    "With --dry-run, exit with 1 if the binding would need --force, or a probe gives no verdict",
+    "With --dry-run, exit with 1 if the binding would need --force, or its check cannot be verified",
 ))]
 pub(crate) struct BindArgs {
     /// Name of a plugin, such as HTTP, or NONE to exempt the scope from a wider binding
@@ -242,7 +242,7 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         fall: arguments.fall,
         allow_empty: arguments.allow_empty,
     };
-    warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
+    let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
     let request = CompareCheckBinding { scope: scope.clone(), check: check.clone(), time_limit_millis: None };
     let comparison = binding.server.send(&request, |request| request.read_only()).await?.data;
     if output.is_table() {
@@ -252,7 +252,7 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     let report = |saved: bool| json!({"scope": scope, "saved": saved, "services": comparison.services});
     if arguments.preview.dry_run {
         output.show(&report(false), "Nothing was saved.")?;
-        let is_doubtful = lacks_verdicts || comparison.objection().is_some();
+        let is_doubtful = may_lack_plugin || lacks_verdicts || comparison.objection().is_some();
         return Ok(if arguments.preview.exit_code && is_doubtful { exit::FAILED } else { exit::OK });
     }
     if comparison.stored {
@@ -270,16 +270,17 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Warns if the comparison says nothing about some instances. Returns whether a probe gave no verdict.
+/// Warns if the comparison says nothing about some instances. Returns whether it has warned.
 pub(super) fn warn_of_gaps(scope: &BindingScope, comparison: &BindingComparison) -> bool {
-    if comparison.total(|service| service.covered) == 0 {
+    let covers_nothing = comparison.total(|service| service.covered) == 0;
+    if covers_nothing {
         warn(format!("the binding of {scope} covers no instance now, so its check was not tried"));
     }
     let inconclusive = comparison.total(|service| service.inconclusive);
     if inconclusive > 0 {
         warn(format!("the check for {scope} gives no verdict on {}", count(inconclusive, "instance")));
     }
-    inconclusive > 0
+    covers_nothing || inconclusive > 0
 }
 
 /// Describes what would change in a service.

@@ -377,12 +377,17 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         Request::remove_check(cluster)
     } else {
         let check = arguments.requested(&state)?;
-        warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
+        let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
                 && preview.exit_code
             {
                 return Err(Failure::failed("a healthy instance would not pass"));
+            }
+            if may_lack_plugin && preview.exit_code {
+                return Err(Failure::failed(
+                    "a member may lack the check; see `muster plugin status --cluster`",
+                ));
             }
             return Ok(());
         }

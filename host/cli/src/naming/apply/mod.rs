@@ -67,8 +67,8 @@ async fn apply(
     }
     let checks = services.iter().flat_map(|declared| declared.checks.values());
     let checks = checks.chain(bindings.values().map(|check| &check.settings));
-    warn_of_missing_checks(server, &checks.map(|check| check.checker.kind.as_str()).collect::<Vec<_>>())
-        .await;
+    let types: Vec<_> = checks.map(|check| check.checker.kind.as_str()).collect();
+    let may_lack_plugin = warn_of_missing_checks(server, &types).await;
     let mut plans = Vec::new();
     for declared in services {
         let client = ServiceClient { server, key: declared.key.clone() };
@@ -127,7 +127,7 @@ async fn apply(
         ));
     }
     plans.iter().for_each(warn_of_unused_checks);
-    Ok(if arguments.exit_code && !all_pass { exit::FAILED } else { exit::OK })
+    Ok(if arguments.exit_code && (may_lack_plugin || !all_pass) { exit::FAILED } else { exit::OK })
 }
 
 /// Makes changes until one fails.
