@@ -46,11 +46,27 @@ types! {
     pub struct GetLinkState {
         /// Default: `public`.
         pub namespace_id: Option<String>,
+        /// Default: `DEFAULT_GROUP`.
+        pub group_name: Option<String>,
+        /// The service of `address`.
+        pub service_name: Option<String>,
+        /// The `IP:PORT` of an instance, to get the state of its copy.
+        pub address: Option<String>,
     }
 
     pub struct LinkState {
         /// False if the link is stopped, failing or behind. Null if no migration covers the namespace.
         pub copying: Option<bool>,
+        /// Present if the request names an instance in a linked namespace.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub instance: Option<InstanceCopyState>,
+    }
+
+    pub struct InstanceCopyState {
+        /// Whether the link could not write the copy to Nacos, or has too many such failures to list.
+        pub failed: bool,
+        /// The age of this finding.
+        pub lag_millis: u64,
     }
 
     /// Begin, switch or end a migration, or act as its link.

@@ -5,6 +5,7 @@
 //! sides last had. The bases of all other items are texts that only the link interprets.
 
 use crate::config::{ConfigKey, ConfigType, Md5};
+use crate::ids::ServiceKey;
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,23 @@ pub struct LinkFindings {
     pub seeds: usize,
     /// The first 100 items that are not copied or differ, other than conflicts.
     pub differences: Vec<String>,
+}
+
+impl LinkFindings {
+    /// Separates an instance from the reason why its copy failed. Such differences are listed first.
+    /// Links of other releases store the same text.
+    pub const COPY_FAILED: &'static str = " is not copied to Nacos: ";
+
+    /// Returns whether the copy of the instance at `address` has failed, or too many have failed to tell.
+    pub fn may_lack_copy(&self, service: &ServiceKey, address: &str) -> bool {
+        let name = [service.namespace(), service.group(), service.name()].join("/");
+        let start = format!("instance {address} of {name}{}", Self::COPY_FAILED);
+        let last = self.differences.get(MAX_LISTED_CONFLICTS - 1);
+        // A long item is cut, possibly within the name.
+        let is_listed =
+            self.differences.iter().any(|item| item.starts_with(&start) || start.starts_with(item.as_str()));
+        is_listed || last.is_some_and(|item| item.contains(Self::COPY_FAILED))
+    }
 }
 
 /// A change of the bases of items other than configurations.
@@ -316,6 +334,17 @@ mod tests {
         ] {
             let md5s = ThreeWay { nacos: md5(nacos), muster: md5(muster), base: md5(base) };
             assert_eq!(md5s.decide(key, writable), expected, "{key} {writable} {md5s:?}");
+        }
+    }
+
+    #[test]
+    fn a_failed_copy_concerns_one_instance_unless_the_list_is_full() {
+        let service = ServiceKey::new("public", "G", "web");
+        let item = "instance 127.0.0.1:80 of public/G/web is not copied to Nacos: HTTP 500";
+        for (count, expected) in [(0, [false, false]), (1, [true, false]), (100, [true, true])] {
+            let findings = LinkFindings { seeds: 0, differences: vec![item.to_owned(); count] };
+            let addresses = ["127.0.0.1:80", "127.0.0.1:8"];
+            assert_eq!(addresses.map(|address| findings.may_lack_copy(&service, address)), expected);
         }
     }
 }

@@ -7,14 +7,17 @@ use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::output::OutputArgs;
 use muster_command::{Failure, exit, print_line, runtime};
+use muster_core::ids::ServiceKey;
 use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// By how much a lag may be too low, because a report takes time to arrive and the members' clocks differ.
 const LAG_TOLERANCE: Duration = Duration::from_secs(1);
+/// Time in which the link tries to write a changed instance. It waits up to 1 s for Nacos to list the last
+/// write, and up to 3 s for a pause in the requests for that address.
+const COPY_TIME: Duration = Duration::from_secs(5);
 const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
 
 /// A registry, as an argument.
@@ -268,39 +271,71 @@ fn link_fault(migration: &Migration, summary: &MigrationSummary) -> Option<Strin
     }
 }
 
-/// Returns why the link does not copy one of `namespaces`, in as much detail as the caller may read.
-async fn fault_in(server: &NodeClient, namespaces: &[&str]) -> Result<Option<String>, Failure> {
-    let state = match read(server).await {
-        Err(Failure::Request(request)) if request.error.is_denied() => {
-            let fault = "the link is stopped, failing or behind. Ask an administrator";
-            return Ok(is_interrupted(server, namespaces).await?.then(|| fault.to_owned()));
-        }
-        state => state?,
-    };
-    let Some((migration, summary)) = state else { return Ok(None) };
-    let is_linked = namespaces.iter().any(|id| migration.links(id));
-    let fault = link_fault(&migration, &summary).filter(|_| is_linked);
-    Ok(fault.map(|fault| format!("{fault}. See `muster migration status`")))
-}
-
-/// Returns whether one of `namespaces` is linked but not copied. Needs only read permission on services.
-async fn is_interrupted(server: &NodeClient, namespaces: &[&str]) -> Result<bool, Failure> {
-    for id in BTreeSet::from_iter(namespaces) {
-        let request = GetLinkState { namespace_id: Some((*id).to_owned()) };
-        if server.call(&request).await?.data.copying == Some(false) {
-            return Ok(true);
+/// Returns why the link does not copy one of `instances`, in as much detail as the caller may read.
+async fn fault_in(
+    server: &NodeClient,
+    instances: &[(ServiceKey, String)],
+) -> Result<Option<String>, Failure> {
+    let changed = Instant::now();
+    match read(server).await {
+        Err(Failure::Request(request)) if request.error.is_denied() => {}
+        state => {
+            let Some((migration, summary)) = state? else { return Ok(None) };
+            let is_linked = instances.iter().any(|(service, _)| migration.links(service.namespace()));
+            if let Some(fault) = link_fault(&migration, &summary).filter(|_| is_linked) {
+                return Ok(Some(format!("{fault}. See `muster migration status`")));
+            }
         }
     }
-    Ok(false)
+    for (service, address) in instances {
+        if let Some(fault) = wait_for_copy(server, service, address, changed).await? {
+            return Ok(Some(format!(
+                "{fault}. An administrator finds the cause with `muster migration status`"
+            )));
+        }
+    }
+    Ok(None)
 }
 
-/// Checks that a change to instances in `namespaces` reaches the consumers on Nacos, if a
+/// Waits until the link reports on an instance that has `changed`, and returns the fault, if any. A link that
+/// does not report is behind after [`MAX_LAG`]. Needs only read permission on the service.
+async fn wait_for_copy(
+    server: &NodeClient,
+    service: &ServiceKey,
+    address: &str,
+    changed: Instant,
+) -> Result<Option<String>, Failure> {
+    let request = GetLinkState {
+        namespace_id: Some(service.namespace().to_owned()),
+        group_name: Some(service.group().to_owned()),
+        service_name: Some(service.name().to_owned()),
+        address: Some(address.to_owned()),
+    };
+    loop {
+        let waited = changed.elapsed();
+        let state = server.call(&request).await?.data;
+        if state.copying == Some(false) {
+            return Ok(Some("the link is stopped, failing or behind".to_owned()));
+        }
+        let Some(copy) = state.instance else { return Ok(None) };
+        if Duration::from_millis(copy.lag_millis) + COPY_TIME < waited {
+            let fault = format!("the link cannot copy {address} of {}, and keeps trying", service.name());
+            return Ok(copy.failed.then(|| escape::line(&fault).to_string()));
+        }
+        sleep(POLL_PAUSE).await;
+    }
+}
+
+/// Checks that a change to `instances`, each a service and an address, reaches the consumers on Nacos, if a
 /// migration links them.
 ///
 /// # Errors
-/// Fails if the link is stopped, failing or behind.
-pub async fn ensure_link_copies(server: &NodeClient, namespaces: &[&str]) -> Result<(), Failure> {
-    let fault = match fault_in(server, namespaces).await {
+/// Fails if the link is stopped, failing or behind, or if Nacos refuses a copy.
+pub async fn ensure_link_copies(
+    server: &NodeClient,
+    instances: &[(ServiceKey, String)],
+) -> Result<(), Failure> {
+    let fault = match fault_in(server, instances).await {
         Ok(fault) => fault,
         // An older node cannot tell.
         Err(Failure::Request(request)) if request.error.is_unknown_route() => None,

@@ -315,6 +315,8 @@ fn the_plan_names_what_nacos_would_not_take_and_a_flag_hides_nothing() {
     assert!(link.log.text().contains("once they are on Muster: 127.0.0.1:1"), "{}", link.log.text());
     wait_for_status(&node, "items that differ between Nacos and Muster: 1");
     muster(&node, 0, "migration status", item);
+    node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=2").ok();
+    muster(&node, 1, "instance disable web 127.0.0.1:2", "the link cannot copy 127.0.0.1:2 of web");
 }
 
 #[test]

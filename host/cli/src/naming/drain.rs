@@ -196,8 +196,8 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         let unknown =
             |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
         arguments.report(&server.call(&request).await.map_err(unknown)?.data.instances)?;
-        let namespaces: Vec<_> = before.instances.iter().map(|found| found.namespace_id.as_str()).collect();
-        ensure_link_copies(server, &namespaces).await?;
+        let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
+        ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
     }
     if before.complete {
         return Ok(());

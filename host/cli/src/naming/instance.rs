@@ -329,7 +329,7 @@ async fn ensure_all_see(
     enabled: bool,
 ) -> Result<(), Failure> {
     let Some(reason) = origin::unreached_source(instance, enabled) else {
-        return ensure_link_copies(client.server, &[client.key.namespace()]).await;
+        return ensure_link_copies(client.server, &[(client.key.clone(), instance.address())]).await;
     };
     let (outcome, undo) = if enabled { ("enabled", "reset") } else { ("disabled", "enable") };
     Err(Failure::failed(format!(

@@ -18,6 +18,7 @@ use muster_command::node_api::NodeClient;
 use muster_core::Millis;
 use muster_core::ids::PUBLIC;
 use muster_core::instance::KEY_COPY;
+use muster_core::migration::LinkFindings;
 use slot::{Listed, Presence, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -309,7 +310,7 @@ impl Copies {
             let overridden =
                 slot.is_overridden().then_some("Nacos shows it with values that an operator set there");
             let reason = slot.failure.as_deref().or(overridden)?;
-            Some(format!("instance {} is not copied to Nacos: {reason}", describe(name, address)))
+            Some(format!("instance {}{}{reason}", describe(name, address), LinkFindings::COPY_FAILED))
         };
         self.slots().filter_map(failure).collect()
     }

@@ -158,7 +158,9 @@ impl FollowStatus {
             report.left_out = all().count();
         });
         let started = self.lanes[0].completed.min(self.lanes[1].completed)?;
-        let differences = all().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
+        let mut items: Vec<_> = all().collect();
+        items.sort_by_key(|item| !item.contains(LinkFindings::COPY_FAILED));
+        let differences = items.into_iter().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
         Some((started, LinkFindings { seeds: self.seeds, differences }))
     }
 

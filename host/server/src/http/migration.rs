@@ -1,13 +1,15 @@
 //! `/v3/admin/muster/migration`: the state that a link to Nacos keeps in the cluster.
 
 use muster_api::migration::{
-    ChangeMigration, GetLinkState, GetMigration, ItemBases, LinkState, ListItemBases, ListMigrationDigests,
-    MigrationDigest, MigrationDigests, MigrationResult, MigrationState, MigrationSummary, RecordItems,
+    ChangeMigration, GetLinkState, GetMigration, InstanceCopyState, ItemBases, LinkState, ListItemBases,
+    ListMigrationDigests, MigrationDigest, MigrationDigests, MigrationResult, MigrationState,
+    MigrationSummary, RecordItems,
 };
 use muster_base::clock::Clock;
 use muster_config::{ConfigService, PublishError};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::config::canonical_namespace;
+use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::migration::{ItemRecord, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange};
 use muster_core::persist::Command;
 use muster_core::persist::outcome::MigrationOutcome;
@@ -52,7 +54,18 @@ async fn link_state(call: &Call<'_>, request: GetLinkState) -> Result<LinkState,
     let namespace = canonical_namespace(request.namespace_id.as_deref().unwrap_or_default());
     let migration = call.app.configs.index().migration().current();
     let migration = migration.filter(|migration| migration.links(namespace));
-    Ok(LinkState { copying: migration.map(|migration| migration.is_copying(call.app.clock.date())) })
+    let date = call.app.clock.date();
+    let mut instance = None;
+    if let Some((name, address)) = request.service_name.zip(request.address) {
+        let service =
+            ServiceKey::new(namespace, request.group_name.as_deref().unwrap_or(DEFAULT_GROUP), &name);
+        call.authorize(&service)?;
+        instance = migration.as_ref().map(|migration| InstanceCopyState {
+            failed: migration.findings.as_ref().is_some_and(|found| found.may_lack_copy(&service, &address)),
+            lag_millis: migration.lag(date).0,
+        });
+    }
+    Ok(LinkState { copying: migration.map(|migration| migration.is_copying(date)), instance })
 }
 
 async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<MigrationDigests, ApiError> {
