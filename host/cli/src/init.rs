@@ -161,6 +161,10 @@ impl InitArgs {
                 mode,
             }));
         }
+        if !self.members.iter().all(Member::is_local) {
+            steps += "To use the package's systemd service instead, install the files in /etc/muster, and \
+                      set data-dir = \"/var/lib/muster\".\n";
+        }
         steps += &format!(
             "\nThe cluster forms once all are running. Then, beside the first member:\n  \
              export MUSTER_SERVER='http://{}'\n  muster status\n  muster access bootstrap",
@@ -226,7 +230,7 @@ cluster = { file = "cluster.secret" }
 # `muster init --reference` lists every setting, and `muster check-config FILE` validates a file.
 
 [node]
-# Holds all durable data.
+# Holds all durable data. The package's systemd service needs "/var/lib/muster".
 data-dir = "data"
 {address}
 [http]

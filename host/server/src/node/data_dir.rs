@@ -30,7 +30,7 @@ pub enum DataDirError {
         pid: Option<String>,
     },
     /// The directory cannot be created or written to.
-    #[error("node.data-dir {}: {source}", path.display())]
+    #[error("node.data-dir {}: {source}{}", path.display(), advice(source))]
     Unusable {
         /// The directory or the file in it.
         path: PathBuf,
@@ -38,6 +38,16 @@ pub enum DataDirError {
         #[source]
         source: io::Error,
     },
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
+            "; run as the directory's owner, or choose a writable directory. The package's systemd service \
+             needs data-dir = \"/var/lib/muster\""
+        }
+        _ => "",
+    }
 }
 
 /// The data directory, locked exclusively until this is dropped.
@@ -265,5 +275,12 @@ mod tests {
             error.starts_with(&format!("node.data-dir {}/file/data: ", directory.path().display())),
             "{error}"
         );
+    }
+
+    #[test]
+    fn read_only_directory_names_the_fix() {
+        let error =
+            DataDirError::Unusable { path: "data".into(), source: ErrorKind::ReadOnlyFilesystem.into() };
+        assert!(error.to_string().ends_with(r#"data-dir = "/var/lib/muster""#), "{error}");
     }
 }
