@@ -6,6 +6,7 @@ use http::Uri;
 use muster_api::members::{
     GetRaftGroup, GetStatus, MemberReport, RemainingVoters, RunRaftCommand, StatusResponse,
 };
+use muster_command::identity::CliIdentity;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -38,7 +39,17 @@ impl RemoveMemberArgs {
     async fn request_removal(&self) -> Result<Option<RemainingVoters>, Failure> {
         let command =
             RunRaftCommand { command: "removePeer".into(), value: self.member.clone(), force: self.force };
-        Ok(self.leader().await?.call(&command).await?.data)
+        let leader = self.leader().await?;
+        let needs_login =
+            leader.url != self.server.url && !CliIdentity::for_server(&self.server.url).has_credentials();
+        match leader.call(&command).await {
+            Err(failure) if needs_login && failure.error.is_denied() => Err(Failure::failed(format!(
+                "only the leader, {}, can remove a member, and a node's key file works only on its own \
+                 machine. Run this command on the leader's machine, or run `muster login` first",
+                leader.url
+            ))),
+            result => Ok(result?.data),
+        }
     }
 
     /// Returns a client for the leader, which alone can change the membership. Waits for an election in
