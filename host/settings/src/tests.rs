@@ -362,3 +362,11 @@ fn missing_file_error_names_the_path() {
     let error = Settings::load(Path::new("/nowhere/muster.toml")).unwrap_err().to_string();
     assert!(error.starts_with("cannot read /nowhere/muster.toml: "), "{error}");
 }
+
+#[test]
+fn duplicate_key_is_named() {
+    for (text, key) in [("[access]\n[access]", "access"), ("[log]\nlevel = 'a'\nlevel = 'b'", "level")] {
+        let error = Settings::parse("m.toml", text, []).unwrap_err().to_string();
+        assert!(error.contains(&format!("duplicate key `{key}`")), "{error}");
+    }
+}

@@ -173,9 +173,13 @@ pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
     let document = DeTable::parse(text).map_err(|error| {
         let line = error.span().map(|span| line_number(text, span.start));
         let suggestion = line.and_then(|line| suggest_quotes(text, line));
-        let message = match suggestion {
-            Some(suggestion) => format!("not valid TOML: strings need quotes, write {suggestion}"),
-            None => format!("not valid TOML: {}", error.message()),
+        // The parser's errors have no kinds. Other spans are not quoted, because a value may be a secret.
+        let duplicate =
+            error.span().filter(|_| error.message() == "duplicate key").and_then(|span| text.get(span));
+        let message = match (duplicate, suggestion) {
+            (Some(key), _) => format!("not valid TOML: duplicate key `{key}`; merge it with the earlier one"),
+            (None, Some(suggestion)) => format!("not valid TOML: strings need quotes, write {suggestion}"),
+            (None, None) => format!("not valid TOML: {}", error.message()),
         };
         InvalidSetting { location: line.map(SettingLocation::Line), key: String::new(), message }
     })?;
