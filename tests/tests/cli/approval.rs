@@ -124,7 +124,7 @@ fn each_write_names_the_beta_release_that_stays() {
     let file = node.directory().join("a");
     std::fs::write(&file, "newer").expect("written");
     for line in [&format!("config set a -g G {}", file.display()), "config delete a -g G"] {
-        muster(&bob, 1, line, "lacks the permission to write ");
+        muster(&bob, 1, line, "lacks the permission to write public:G:config/a:");
         muster(&robot, 0, line, "for all clients except those of the beta release beta.");
     }
 }

@@ -5,6 +5,7 @@ use super::browser;
 use super::catalog::{ApiVersion, RouteCatalog};
 use super::client_address::client_address;
 use super::credentials::{AuthorizationHeader, is_local};
+use super::denial::unmet;
 use super::error::ApiError;
 use super::header::header_text;
 use super::params::{BoolSyntax, Params};
@@ -134,7 +135,7 @@ impl HttpRequest<'_> {
             preview,
         )
         .await
-        .map_err(|denied| ApiError::unmet(denied, requirement))?;
+        .map_err(|denied| unmet(denied, requirement, (&self.params, self.body)))?;
         Ok(())
     }
 

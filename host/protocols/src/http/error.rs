@@ -5,7 +5,7 @@ use crate::access::AccessDenied;
 use crate::incident::incident;
 use http::StatusCode;
 use muster_api::common::RequiredPermission;
-use muster_core::access::{AccessRequirement, Action, ResourceRef};
+use muster_core::access::{Action, ResourceRef};
 use muster_core::validate::InvalidParam;
 use std::borrow::Cow;
 use std::fmt;
@@ -156,16 +156,6 @@ impl ApiError {
             RequiredPermission { action: action.as_str().into(), resource: resource.to_string() };
         let kind = ApiErrorKind::Denied(AccessDenied::Forbidden, Some(Box::new(permission)));
         Self { status: StatusCode::FORBIDDEN, kind }
-    }
-
-    /// The caller does not meet a route's `requirement`.
-    pub(super) fn unmet(denied: AccessDenied, requirement: AccessRequirement) -> Self {
-        match (denied, requirement) {
-            (AccessDenied::Forbidden, AccessRequirement::Permission(action, kind)) => {
-                Self::forbidden(action, &ResourceRef::all_in(kind, "*"))
-            }
-            _ => denied.into(),
-        }
     }
 
     /// Returns the permission that the caller lacks, if that is the cause.

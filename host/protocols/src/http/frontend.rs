@@ -7,6 +7,7 @@ use super::browser::check_signed_in;
 use super::call::{HttpRequest, agent};
 use super::client_address::client_address;
 use super::credentials::{AuthorizationHeader, is_local};
+use super::denial::unmet;
 use super::error::{ApiError, ErrorFormat};
 use super::half_close::OwedResponse;
 use super::params::Params;
@@ -233,10 +234,10 @@ impl HttpFrontend {
     /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
     /// caller may be valid.
     /// An anonymous caller is still asked to authenticate, upon which the local CLI signs with the key file.
-    fn denial(&self, denied: AccessDenied, route: &Route) -> ApiError {
+    fn denial(&self, denied: AccessDenied, route: &Route, input: (&Params<'_>, &[u8])) -> ApiError {
         match self.status.not_loaded_error() {
             Some(reason) if denied != AccessDenied::Unauthenticated => ApiError::unavailable(&reason),
-            _ => ApiError::unmet(denied, route.requirement),
+            _ => unmet(denied, route.requirement, input),
         }
     }
 
@@ -313,7 +314,7 @@ impl HttpFrontend {
         Some(
             result
                 .and_then(|principal| check_signed_in(routed.head, principal))
-                .map_err(|denied| self.denial(denied, routed.route)),
+                .map_err(|denied| self.denial(denied, routed.route, input)),
         )
     }
 
@@ -338,7 +339,7 @@ impl HttpFrontend {
         .await;
         result
             .and_then(|principal| check_signed_in(routed.head, principal))
-            .map_err(|denied| self.denial(denied, routed.route))
+            .map_err(|denied| self.denial(denied, routed.route, input))
     }
 
     fn report_lockout(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {

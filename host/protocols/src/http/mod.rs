@@ -11,6 +11,7 @@ mod call;
 mod catalog;
 mod client_address;
 mod credentials;
+mod denial;
 pub mod error;
 mod frontend;
 mod half_close;

@@ -54,8 +54,8 @@ export function ConfigsPage(): JSX.Element {
   const selected = useMemo(() => rows.filter(({ id }) => selection.has(id)), [rows, selection]);
   const [dialog, setDialog] = useState<'create' | 'import' | 'clone' | 'delete'>();
   const exporting = useExport();
-  const missing = usePermission('write', 'configs');
   const target = useDefaultNamespace('configs');
+  const missing = usePermission('write', 'configs', target);
   const close = (): void => setDialog(undefined);
 
   const actions = (

@@ -14,7 +14,7 @@ interface Props {
 }
 
 export function SelectionActions({ configs, exporting, onOpen }: Props): JSX.Element {
-  const missing = usePermission('write', 'configs');
+  const missing = usePermission('write', 'configs', configs[0]?.namespaceId);
   return (
     <div class="row">
       <span class="secondary">{listText.selected(configs.length)}</span>
