@@ -20,10 +20,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
-
-/// Name of the case without mutations.
-const UNMODIFIED_TRACE: &str = "the unmodified trace";
 
 #[derive(Debug, clap::Args)]
 pub struct FuzzArgs {
@@ -82,9 +80,26 @@ impl TargetFailure {
     }
 }
 
+/// How a replayed trace differs from the recorded one.
+enum FuzzCase {
+    Unmodified,
+    Failure(TargetFailure),
+    Random { nth: u32, mutation: String },
+}
+
+impl fmt::Display for FuzzCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unmodified => f.write_str("the unmodified trace"),
+            Self::Failure(failure) => write!(f, "target {}", failure.name()),
+            Self::Random { nth, mutation } => write!(f, "run {nth}: {mutation}"),
+        }
+    }
+}
+
 /// A case that violated a rule.
 struct Violation {
-    case: String,
+    case: FuzzCase,
     reason: String,
     trace: CallTrace,
 }
@@ -104,18 +119,14 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
         )));
     }
     let mut rng = StdRng::seed_from_u64(fuzz.seed);
-    let mut cases: Vec<(String, bool, CallTrace)> = Vec::new();
+    let mut cases: Vec<(FuzzCase, bool, CallTrace)> = Vec::new();
     for failure in TargetFailure::ALL {
         let may_pass = fuzz.may_pass.contains(&failure) || !failure.fault().affects(&trace.steps);
-        cases.push((
-            format!("target {}", failure.name()),
-            may_pass,
-            inject_failure(&trace, failure, &mut rng),
-        ));
+        cases.push((FuzzCase::Failure(failure), may_pass, inject_failure(&trace, failure, &mut rng)));
     }
     for nth in 0..fuzz.runs {
         let (mutation, trace) = mutate(&trace, &mut rng);
-        cases.push((format!("run {nth}: {mutation}"), true, trace));
+        cases.push((FuzzCase::Random { nth, mutation }, true, trace));
     }
     let (outcomes, violations) = runtime()?.block_on(run_cases(fuzz, trace, cases, passed))?;
     if let (Some(file), Some(first)) = (&fuzz.keep, violations.first()) {
@@ -132,7 +143,7 @@ type OutcomeCounts = BTreeMap<String, u32>;
 async fn run_cases(
     fuzz: &FuzzArgs,
     original: CallTrace,
-    cases: Vec<(String, bool, CallTrace)>,
+    cases: Vec<(FuzzCase, bool, CallTrace)>,
     passed: impl Fn(&TraceEnd) -> bool,
 ) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
     let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
@@ -142,7 +153,7 @@ async fn run_cases(
         loaded.host.replay_lenient(loaded.name(), &original).await.map_err(Failure::failed)?.trace.end;
     if !passed(&baseline) {
         let reason = format!("its healthy target no longer passes: {}", describe_end(&baseline));
-        violations.push(Violation { case: UNMODIFIED_TRACE.into(), reason, trace: original });
+        violations.push(Violation { case: FuzzCase::Unmodified, reason, trace: original });
         return Ok((outcomes, violations));
     }
     for (case, may_pass, trace) in cases {
@@ -167,7 +178,7 @@ async fn run_cases(
 /// Returns advice if the unmodified trace fails. Only the author knows whether the plugin or the trace is
 /// wrong.
 fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
-    violations.first().filter(|violation| violation.case == UNMODIFIED_TRACE)?;
+    violations.first().filter(|violation| matches!(violation.case, FuzzCase::Unmodified))?;
     let plugin = &fuzz.plugin;
     let trace = fuzz.trace.display();
     Some(format!(
@@ -292,7 +303,7 @@ fn as_text(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) 
 /// Groups runs by reason, since one bug shows up in hundreds of them. Returns the first of each group and its
 /// size.
 fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
-    let is_run = |violation: &Violation| violation.case.starts_with("run ");
+    let is_run = |violation: &Violation| matches!(violation.case, FuzzCase::Random { .. });
     let mut groups: Vec<(&Violation, usize)> = Vec::new();
     for violation in violations {
         let same = |first: &Violation| is_run(first) && is_run(violation) && first.reason == violation.reason;
@@ -306,8 +317,10 @@ fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
 
 fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> Value {
     let advice = advice(fuzz, violations);
-    let shown: Vec<Value> =
-        violations.iter().map(|violation| json!({"what": violation.case, "why": violation.reason})).collect();
+    let shown: Vec<Value> = violations
+        .iter()
+        .map(|violation| json!({"what": violation.case.to_string(), "why": violation.reason}))
+        .collect();
     json!({
         "ok": violations.is_empty(),
         "seed": fuzz.seed,

@@ -65,6 +65,7 @@ pub(crate) fn apply(metadata: &Metadata, profile: &mut CheckProfile, origins: &m
         if let Some(origin) = origins.iter_mut().find(|origin| origin.field == field) {
             origin.value = value.to_string();
             origin.source = format!("metadata {}", key.0);
+            origin.is_set_by_check = true;
         }
         Some(value)
     };

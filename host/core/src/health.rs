@@ -131,6 +131,9 @@ pub struct ParamOrigin {
     pub value: String,
     /// `switches`, `Nacos default`, `Muster default` (for parameters that Nacos lacks), or the rule.
     pub source: String,
+    /// Whether the check's own timing sets it, which overrides the rules.
+    #[serde(skip)]
+    pub(crate) is_set_by_check: bool,
 }
 
 impl CheckRules {
@@ -323,7 +326,7 @@ impl ParamResolver<'_> {
             .iter()
             .find_map(|rule| read(&rule.overrides).map(|value| (value, rule.scope.describe())));
         let (value, source) = found.unwrap_or_else(|| (default, source.to_owned()));
-        self.origins.push(ParamOrigin { field, value: value.to_string(), source });
+        self.origins.push(ParamOrigin { field, value: value.to_string(), source, is_set_by_check: false });
         value
     }
 }

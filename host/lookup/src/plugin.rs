@@ -244,7 +244,7 @@ impl LookupInput {
     }
 
     fn fault(&self, kind: FaultKind, message: String) -> PluginError {
-        PluginError::Fault { plugin: self.kind.clone(), kind, message }
+        PluginError::Fault { plugin: self.kind.clone(), kind, setting: None, message }
     }
 
     fn call(&self, descriptor: &Descriptor, cookie: Option<Vec<u8>>) -> Result<LookupCall, LookupError> {

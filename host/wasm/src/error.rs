@@ -155,6 +155,8 @@ pub enum PluginError {
         plugin: String,
         /// Kind of fault.
         kind: FaultKind,
+        /// The key of the setting that the guest rejected.
+        setting: Option<String>,
         /// The guest's message.
         message: String,
     },

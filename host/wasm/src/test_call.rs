@@ -48,6 +48,8 @@ pub struct TestCallReport {
     pub outcome: TraceEnd,
     /// The message of a node's verdict, if a health check ended with [`TraceEnd::TimedOut`].
     pub timeout_message: Option<String>,
+    /// The key of the setting that the plugin rejected.
+    pub rejected_setting: Option<String>,
     /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
     /// Resources used.
@@ -286,8 +288,13 @@ impl TestCallSetup {
         let outcome = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
         let mut end = outcome.clone();
         tape.mask_tokens(&mut steps, &mut end);
+        let rejected_setting = match report.result {
+            Err(CallFailure::Plugin(PluginError::Fault { setting, .. })) => setting,
+            _ => None,
+        };
         TestCallReport {
             outcome,
+            rejected_setting,
             timeout_message: None,
             trace: CallTrace { header, steps, end },
             took: report.took,

@@ -161,6 +161,7 @@ impl PluginVersion {
         Err(PluginError::Fault {
             plugin: self.descriptor().name.clone(),
             kind: FaultKind::Unsupported,
+            setting: None,
             message,
         })
     }

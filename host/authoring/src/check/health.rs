@@ -101,12 +101,9 @@ impl HealthCheckHarness<'_> {
         let target = targets::open(TargetBehavior::Closes).await.map_err(Failure::failed)?;
         loop {
             let result = self.call("generated secrets", target, false).await?;
-            let TraceEnd::Error { code, message } = &result.trace.end else { return Ok(()) };
-            let is_rejected = |(key, value): &(&String, &String)| {
-                *value == SECRET_MARKER && message.contains(&format!("setting '{key}'"))
-            };
-            let rejected = self.settings.iter().find(is_rejected).map(|(key, _)| key.clone());
-            let Some(key) = rejected.filter(|_| code == "plugin.fault.bad-settings") else { return Ok(()) };
+            let is_generated =
+                |key: &String| self.settings.get(key).is_some_and(|value| value == SECRET_MARKER);
+            let Some(key) = result.rejected_setting.filter(is_generated) else { return Ok(()) };
             Arc::make_mut(&mut self.settings).remove(&key);
         }
     }

@@ -66,7 +66,7 @@ impl Naming {
         let (profile, mut origins) = self.checks.profile(service, cluster, &check.settings);
         if let CheckSource::Binding { scope } = &check.source {
             // A binding stores its timing in the same form as a service cluster.
-            for origin in origins.iter_mut().filter(|origin| origin.source.starts_with("metadata ")) {
+            for origin in origins.iter_mut().filter(|origin| origin.is_set_by_check) {
                 origin.source = format!("binding: {scope}");
             }
         }

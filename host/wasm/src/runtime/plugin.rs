@@ -212,6 +212,7 @@ impl LoadedPlugin {
         self.code.get().await.map(drop).map_err(|error| PluginError::Fault {
             plugin: self.name.to_string(),
             kind: FaultKind::Internal,
+            setting: None,
             message: error.to_string(),
         })
     }

@@ -21,6 +21,7 @@ pub(super) fn attribute_to_denial(denial: &AccessDenial, failure: CallFailure) -
             plugin,
             kind: FaultKind::Internal | FaultKind::Unsupported,
             message,
+            ..
         }) => CallFailure::Plugin(PluginError::NotGranted { plugin, message, grant: denial.to_string() }),
         other => other,
     }
@@ -59,17 +60,19 @@ pub(super) fn trap_error(plugin: &LoadedPlugin, error: wasmtime::Error, stderr: 
 
 pub(super) fn guest_error(plugin: &LoadedPlugin, error: GuestError) -> PluginError {
     let plugin = plugin.name.to_string();
-    let fault = |kind, message: String| PluginError::Fault {
+    let fault = |kind, setting: Option<&str>, message: String| PluginError::Fault {
         plugin: plugin.clone(),
         kind,
+        setting: setting.map(|key| sanitize::one_line(key, 256)),
         message: sanitize::one_line(&message, 256),
     };
     match error {
         GuestError::Fault(types::Fault::BadSettings(problem)) => {
-            fault(FaultKind::BadSettings, format!("setting '{}': {}", problem.key, problem.message))
+            let message = format!("setting '{}': {}", problem.key, problem.message);
+            fault(FaultKind::BadSettings, Some(&problem.key), message)
         }
-        GuestError::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, text),
-        GuestError::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, text),
+        GuestError::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, None, text),
+        GuestError::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, None, text),
         GuestError::TooLarge(text) => PluginError::OutputTooLarge { plugin, text },
         GuestError::Invalid(text) => PluginError::InvalidOutput { plugin, text },
     }
