@@ -1,7 +1,7 @@
 //! Errors of reading and changing configurations.
 
 use crate::syntax::ContentSyntaxError;
-use muster_api::configs::ConfigFinding;
+use muster_api::configs::{ConfigFinding, RefusalCause};
 use muster_core::approval::{ApprovalDenied, ApprovalRequired};
 use muster_core::config::{
     ConfigKey, ConfigType, InvalidConfig, MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES,
@@ -13,8 +13,6 @@ use muster_raft::{GetError, ProposeError};
 
 /// Maximum number of findings in an error message or a header.
 const MAX_SUMMARISED_FINDINGS: usize = 5;
-/// Replaces a plugin's message about a secret, which may quote a value.
-pub(crate) const HIDDEN: &str = "the validator's message is hidden, because it may quote a secret";
 
 /// Formats the first findings on one line.
 pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
@@ -28,7 +26,7 @@ pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
 /// for a key.
 fn summarise_refusal(findings: &[ConfigFinding]) -> String {
     let mut findings = findings.to_vec();
-    findings.iter_mut().filter(|finding| finding.message == HIDDEN).for_each(|finding| finding.path.clear());
+    findings.iter_mut().filter(|finding| finding.is_hidden).for_each(|finding| finding.path.clear());
     summarise_findings(&findings)
 }
 
@@ -203,4 +201,14 @@ pub enum ReadError {
         /// The key.
         fingerprint: Box<str>,
     },
+}
+
+impl From<&PublishError> for RefusalCause {
+    fn from(error: &PublishError) -> Self {
+        match error {
+            PublishError::Syntax { .. } => Self::Syntax,
+            PublishError::Validation(_) => Self::Findings,
+            _ => Self::Other,
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! Runs the validators that are bound to a configuration, and decides whether it may be published.
 
-use crate::error::HIDDEN;
 use crate::{ConfigService, ReadError};
 use futures_util::future::BoxFuture;
 use muster_api::configs::{ConfigFinding, FindingSeverity, SkipReason, SkippedValidator};
@@ -21,6 +20,8 @@ const MAX_FINDINGS: usize = 50;
 const MAX_SAMPLES: usize = 200;
 const MAX_SAMPLE_BYTES: usize = 32 << 20;
 
+/// Replaces a plugin's message about a secret, which may quote a value.
+const HIDDEN: &str = "the validator's message is hidden, because it may quote a secret";
 /// Takes the place of a plugin's name in the warning about a `cipher-` name.
 const ENCRYPTION: &str = "encryption";
 const NOT_ENCRYPTED: &str = "it is stored in plain text although its name begins with cipher-: set \
@@ -55,15 +56,17 @@ pub(crate) struct Validators {
 pub(crate) struct Validation {
     pub(crate) findings: Vec<ConfigFinding>,
     pub(crate) skipped: Vec<SkippedValidator>,
+    /// Whether the first finding is the node's own warning about a `cipher-` name.
+    warns_of_plain_text: bool,
 }
 
 impl Validation {
     /// Logs where the findings are. Their messages may quote values, and in a secret so may their paths.
     pub(crate) fn log(&self, key: &ConfigKey) {
-        if self.findings.iter().any(|finding| finding.message == NOT_ENCRYPTED) {
+        if self.warns_of_plain_text {
             tracing::warn!(%key, "a cipher- configuration is stored in plain text; see config.encryption");
         }
-        let reported = self.findings.iter().filter(|finding| finding.message != NOT_ENCRYPTED);
+        let reported = self.findings.iter().skip(usize::from(self.warns_of_plain_text));
         let count = reported.clone().count();
         if let Some(ConfigFinding { plugin, line, refuses, .. }) =
             reported.min_by_key(|finding| !finding.refuses)
@@ -122,7 +125,16 @@ fn to_finding(binding: &ValidatorBinding, finding: ValidatorFinding, existing: b
     let ValidatorFinding { is_error, path, line, message } = finding;
     let severity = if is_error { FindingSeverity::Error } else { FindingSeverity::Warning };
     let refuses = is_error && !existing && binding.mode == ValidatorMode::Refuse;
-    ConfigFinding { plugin: binding.plugin.clone(), severity, path, line, message, existing, refuses }
+    ConfigFinding {
+        plugin: binding.plugin.clone(),
+        severity,
+        path,
+        line,
+        message,
+        existing,
+        refuses,
+        is_hidden: false,
+    }
 }
 
 /// Returns the error that takes the place of a verdict on `key`.
@@ -175,6 +187,7 @@ impl ConfigService {
             && metadata.encrypted_key.is_empty()
             && self.is_secret(key, metadata).await.is_ok_and(|is_secret| !is_secret)
         {
+            validation.warns_of_plain_text = true;
             validation.findings.push(ConfigFinding {
                 plugin: ENCRYPTION.into(),
                 severity: FindingSeverity::Warning,
@@ -183,6 +196,7 @@ impl ConfigService {
                 message: NOT_ENCRYPTED.into(),
                 existing: false,
                 refuses: false,
+                is_hidden: false,
             });
         }
         let Some(plugins) = self.validators.plugins.get() else { return Ok(validation) };
@@ -261,7 +275,8 @@ impl ConfigService {
         check_readable("the content", content, !metadata.encrypted_key.is_empty())?;
         let is_secret = self.has_secret_rules(binding, key) || self.is_secret(key, metadata).await?;
         let is_revealed = context.reveal_to.is_some_and(|caller| may_read_rules(caller, binding, key));
-        let shown = |message: String| if is_secret && !is_revealed { HIDDEN.to_owned() } else { message };
+        let is_hidden = is_secret && !is_revealed;
+        let shown = |message: String| if is_hidden { HIDDEN.to_owned() } else { message };
         let failed = |reason| NoVerdict::Failed(shown(reason));
         if is_rules {
             let input =
@@ -286,7 +301,8 @@ impl ConfigService {
         };
         let existing = self.match_stored_errors((input, findings.clone()), (stored, old_findings)).await;
         let classify = |(finding, existing): (ValidatorFinding, bool)| {
-            to_finding(binding, ValidatorFinding { message: shown(finding.message), ..finding }, existing)
+            let finding = ValidatorFinding { message: shown(finding.message), ..finding };
+            ConfigFinding { is_hidden, ..to_finding(binding, finding, existing) }
         };
         let mut findings: Vec<_> = findings.into_iter().zip(existing).map(classify).collect();
         findings.sort_by_key(|finding| (finding.severity, finding.existing));

@@ -1,6 +1,6 @@
 //! Changes: lists of edits that are checked, proposed and applied together.
 
-use super::{BetaRule, ConfigFinding, ConfigSyntaxError, ConfigTypeName, SkippedValidator};
+use super::{BetaRule, ConfigFinding, ConfigSyntaxError, ConfigTypeName, RefusalCause, SkippedValidator};
 use crate::common::Verbatim;
 
 types! {
@@ -120,6 +120,9 @@ types! {
         pub approvers: Option<String>,
         /// Why the edit is refused even with permission and approval.
         pub refusal: Option<String>,
+        /// Accompanies `refusal` since release 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub refusal_cause: Option<RefusalCause>,
         pub syntax_error: Option<ConfigSyntaxError>,
         pub findings: Vec<ConfigFinding>,
         /// The validators that apply to the configuration but did not run.
@@ -160,4 +163,13 @@ codes! {
     /// `details` changes the description and the tags.
     #[derive(Default)]
     pub enum EditAction { #[default] Publish, Promote, Stop, Delete, Details }
+}
+
+impl EditReview {
+    /// Returns the cause and the text of the refusal, for a node of any release.
+    pub fn refused(&self) -> Option<(RefusalCause, &str)> {
+        let text = self.refusal.as_deref()?;
+        let infer = || RefusalCause::infer(text, self.syntax_error.as_ref(), &self.findings);
+        Some((self.refusal_cause.unwrap_or_else(infer), text))
+    }
 }

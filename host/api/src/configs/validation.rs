@@ -16,6 +16,9 @@ types! {
         pub existing: bool,
         /// Whether a publish is refused because of this finding.
         pub refuses: bool,
+        /// Whether the node has replaced the message, because it may quote a secret. Not sent.
+        #[serde(skip)]
+        pub is_hidden: bool,
     }
 
     pub struct SkippedValidator {

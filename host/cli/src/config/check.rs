@@ -1,11 +1,12 @@
 //! `muster config check`: checks contents without publishing them.
 
-use super::findings::other_refusal;
 use super::{ScopeArgs, list, read_text};
 use crate::output::{OutputArgs, count};
 use crate::{Failure, exit, print_line};
 use muster_api::common::{ConfigParams, Verbatim};
-use muster_api::configs::{CheckConfig, ConfigCheck, ConfigFinding, FindingSeverity, GetConfig, SkipReason};
+use muster_api::configs::{
+    CheckConfig, ConfigCheck, ConfigFinding, FindingSeverity, GetConfig, RefusalCause, SkipReason,
+};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -74,11 +75,13 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
             validated += 1;
             lines.extend(describe(&label, &checked.data, args.all));
             if file.is_some() {
-                let ConfigCheck { refusal, error, findings, approvers, .. } = &checked.data;
-                let other = other_refusal(refusal.as_deref(), error.as_ref(), findings);
-                lines.extend(other.map(|reason| format!("{label}: error: {reason}")));
+                if let Some((RefusalCause::Other, reason)) = checked.data.refused() {
+                    lines.push(format!("{label}: error: {reason}"));
+                }
                 approval.extend(
-                    approvers
+                    checked
+                        .data
+                        .approvers
                         .iter()
                         .map(|role| format!(" It needs approval by the role {role}: pass --propose.")),
                 );

@@ -1,7 +1,7 @@
 //! Prints what the node's checks found in an edit.
 
 use crate::{eprint_line, print_line};
-use muster_api::configs::{ConfigFinding, ConfigSyntaxError, EditReview, EditTarget};
+use muster_api::configs::{ConfigFinding, ConfigSyntaxError, EditReview, EditTarget, RefusalCause};
 use muster_base::escape;
 use std::fmt::Display;
 
@@ -13,9 +13,17 @@ pub(super) fn print_finding(place: impl Display, is_error: bool, message: impl D
 
 /// Prints everything about `edit` but its permission and approval. Only what refuses it is an error.
 pub(super) fn print_findings(place: &str, edit: &EditReview) {
-    let EditReview { refusal, syntax_error, findings, skipped, .. } = edit;
+    let EditReview { syntax_error, findings, skipped, .. } = edit;
     if let Some(ConfigSyntaxError { line, column, message }) = syntax_error {
-        let refuses = refusal.as_ref().is_some_and(|reason| reason.contains(message));
+        // A validator that cannot parse the content refuses it as a whole, at the same line.
+        let is_same_error = |finding: &ConfigFinding| {
+            finding.refuses && finding.path.is_empty() && finding.line == u32::try_from(*line).ok()
+        };
+        let refuses = edit.refused().is_some_and(|(cause, _)| match cause {
+            RefusalCause::Syntax => true,
+            RefusalCause::Findings => findings.iter().any(is_same_error),
+            RefusalCause::Other => false,
+        });
         print_finding(format!("{place}:{line}:{column}"), refuses, message);
     }
     for finding in findings {
@@ -29,7 +37,7 @@ pub(super) fn print_findings(place: &str, edit: &EditReview) {
     for validator in skipped {
         print_finding(place, false, format!("not checked by {}: {}", validator.plugin, validator.message));
     }
-    if let Some(reason) = other_refusal(refusal.as_deref(), syntax_error.as_ref(), findings) {
+    if let Some((RefusalCause::Other, reason)) = edit.refused() {
         print_finding(place, true, reason);
     }
 }
@@ -42,17 +50,6 @@ pub(super) fn print_remaining_betas(edit: &EditReview) {
             "The beta release {beta} is in effect for {group_name}/{data_id}; its clients get its content."
         )));
     }
-}
-
-/// Returns the reason for a refusal, unless it repeats the syntax error or the findings.
-pub(super) fn other_refusal<'r>(
-    refusal: Option<&'r str>,
-    error: Option<&ConfigSyntaxError>,
-    findings: &[ConfigFinding],
-) -> Option<&'r str> {
-    let refusing = findings.iter().find(|finding| finding.refuses).map(|finding| &finding.message);
-    let mut shown = error.map(|error| &error.message).into_iter().chain(refusing);
-    refusal.filter(|reason| !shown.any(|message| reason.contains(message)))
 }
 
 /// Returns whether two contents differ at most in their line endings and byte order mark, which

@@ -110,6 +110,7 @@ async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
     Ok(ConfigCheck {
         kind: kind.into(),
         rejected: refusal.is_some(),
+        refusal_cause: refusal.as_ref().map(Into::into),
         refusal: refusal.map(|error| error.to_string()),
         approvers: approval.map(|rule| rule.approvers().to_owned()),
         error: syntax_error.map(review::syntax_error),

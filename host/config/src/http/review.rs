@@ -124,6 +124,7 @@ pub(super) fn edits(call: &Call<'_>, change: &Change, verdicts: &[Verdict]) -> V
             may_write: verdict.may_write,
             approvers: verdict.approval.as_ref().map(|rule| rule.approvers().to_owned()),
             refusal: verdict.refusal.as_ref().map(ToString::to_string),
+            refusal_cause: verdict.refusal.as_ref().map(Into::into),
             syntax_error: verdict.syntax_error.clone().map(syntax_error),
             findings: verdict.validation.findings.clone(),
             skipped: verdict.validation.skipped.clone(),
