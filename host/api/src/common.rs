@@ -91,3 +91,9 @@ impl std::fmt::Debug for Verbatim {
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+/// How a refusal names the parameter that overrides it. Nacos's envelope has only a text for this advice, in
+/// which the commands substitute their flag.
+pub const FORCE_PARAMETER_HINT: &str = "send force=true";
+/// [`FORCE_PARAMETER_HINT`] for a route with a JSON body.
+pub const FORCE_FIELD_HINT: &str = "\"force\": true";

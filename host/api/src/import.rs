@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 /// Maximum number of namespaces and groups with a quota that a dry run counts.
 pub const MAX_PLANNED_SCOPES: usize = 100_000;
 /// The start of the error of [`PutSeeds`] if the other members have applied it.
+///
+/// The wording is part of the API: the error has Nacos's general code, and importers and nodes of release
+/// 0.5.0 have nothing else to tell it by.
 pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 
 routes! {

@@ -40,8 +40,17 @@ pub enum InvalidParam {
     #[error("Param 'port' is illegal, the value should be between 0 and 65535.")]
     Port,
     /// A problem that the setting `compat.relaxed-names` removes.
-    #[error("{0} To accept it, set compat.relaxed-names = true on the server.")]
+    #[error("{0} To accept it, set {RELAXED_NAMES_SETTING} = true on the server.")]
     NeedsRelaxedNames(Box<Self>),
+}
+
+const RELAXED_NAMES_SETTING: &str = "compat.relaxed-names";
+
+/// Returns whether a node's `refusal` quotes [`InvalidParam::NeedsRelaxedNames`].
+///
+/// Nacos's routes refuse a name in plain text, and the import results of release 0.5.0 have no code for it.
+pub fn suggests_relaxed_names(refusal: &str) -> bool {
+    refusal.contains(RELAXED_NAMES_SETTING)
 }
 
 /// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.

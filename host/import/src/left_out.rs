@@ -2,7 +2,7 @@
 
 use super::entry::{Kind, Label};
 use crate::source::{Effect, Notice};
-use muster_core::name_rules;
+use muster_core::validate::suggests_relaxed_names;
 use serde_json::{Value, json};
 use std::fmt;
 
@@ -32,7 +32,7 @@ impl LeftOut {
     /// `code` is that of the node's result.
     pub(super) fn refused(label: Label, code: &str, reason: &str) -> Self {
         let remedy = match code {
-            _ if reason.contains(name_rules::SETTING) => "Or change it in the source and in its clients",
+            _ if suggests_relaxed_names(reason) => "Or change it in the source and in its clients",
             "invalid-name" => "Rename it in the source and in its clients",
             "admission" => "Change it in its application",
             "param-check" => "Change it in its application, or set naming.param-check = false on the server",

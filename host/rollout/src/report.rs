@@ -12,6 +12,7 @@ use muster_cluster::RequestKind;
 use muster_cluster::member::Member;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
+use muster_trust::NotApproved;
 use muster_wasm::{ComponentInfo, PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -257,9 +258,8 @@ impl VersionReporter {
 
     fn rollback(&self, record: &RollbackRecord) -> api::PluginRollback {
         let message = describe_reason(&record.reason, |id| self.member_name(id));
-        // Another member's reason arrives as text.
-        let approve =
-            Some(signing_statement(&record.digests).digest()).filter(|digest| message.contains(digest));
+        let digest = signing_statement(&record.digests).digest();
+        let approve = NotApproved::is_quoted_in(&message, &digest).then_some(digest);
         api::PluginRollback {
             sha256: record.digests.component.clone(),
             manifest_sha256: record.digests.manifest.clone(),

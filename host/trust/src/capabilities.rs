@@ -68,6 +68,15 @@ pub struct NotApproved {
     pub digest: String,
 }
 
+impl NotApproved {
+    /// Returns whether `reason` quotes this error for the package with this `digest`.
+    ///
+    /// A member's reason for a rollback is a text in the Raft log, which release 0.5.0 writes too.
+    pub fn is_quoted_in(reason: &str, digest: &str) -> bool {
+        reason.contains(digest)
+    }
+}
+
 /// Checks whether `new`, whose package digest is `digest`, may replace `active`. Returns all differences.
 ///
 /// # Errors

@@ -8,6 +8,9 @@ use rhai::{Dynamic, Engine, Map};
 use std::rc::Rc;
 
 /// The prefixes of the host's messages when it refuses a malformed request, which is not the target's fault.
+///
+/// The released `fetch-error` has no case for them, and a plugin cannot link the host's constants.
+/// `tests/tests/conformance/script_checks.rs` keeps the two sides in step.
 const MALFORMED_REQUEST: [&str; 6] = [
     "invalid method",
     "invalid path",

@@ -86,6 +86,10 @@ fn only_the_target_can_fail_a_script() {
             (r#"http("G T", "/", (), #{})"#, "inconclusive script.error line 1: invalid method"),
             (r#"http_get("/", #{ "a b": 1 })"#, "inconclusive script.error line 1: invalid header name"),
             (r#"http_get("/", #{ a: "\n" })"#, "inconclusive script.error line 1: invalid value"),
+            (
+                r#"let h = #{}; for n in 0..101 { h[`h${n}`] = 1 } http_get("/", h)"#,
+                "inconclusive script.error line 1: too many headers",
+            ),
             (r#"loop { http_get("/") }"#, "inconclusive script.denied line 1: "),
             ("1", "inconclusive script.error the script returned i64"),
         ],

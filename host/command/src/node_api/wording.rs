@@ -1,4 +1,8 @@
 //! Rewords the errors of the API for the command line. The API itself must keep Nacos's messages.
+//!
+//! Nacos gives many of them the same code or none, and sends the names only in the text.
+
+use muster_api::common::{FORCE_FIELD_HINT, FORCE_PARAMETER_HINT};
 
 /// A message of Nacos and its replacement. `{}` stands for a name.
 /// What a node adds after the message is kept.
@@ -38,8 +42,8 @@ const PARAMETERS: [(&str, &str); 5] = [
     ("Param 'dataId'", "Param 'data ID'"),
     ("Param 'serviceName'", "Param 'service name'"),
     ("Param 'namespaceId/tenant'", "Param 'namespace ID'"),
-    ("send force=true", "pass --force"),
-    ("\"force\": true", "--force"),
+    (FORCE_PARAMETER_HINT, "pass --force"),
+    (FORCE_FIELD_HINT, "--force"),
 ];
 
 pub(super) fn reword(message: &str) -> String {

@@ -6,6 +6,7 @@
 use super::Call;
 use super::{ConfigHttpState, common, with_console};
 use ::http::{HeaderName, StatusCode};
+use muster_api::common::FORCE_PARAMETER_HINT;
 use muster_api::namespaces::{
     self as api, CheckNamespace, CreateNamespace, DeleteNamespace, GetNamespace, ListNamespaces,
     UpdateNamespace,
@@ -214,8 +215,8 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     if (configs > 0 || has_services) && !is_forced {
         let services = if has_services { " and services" } else { "" };
         let text = format!(
-            "namespace '{id}' still has {configs} configurations{services}: remove them first, or send \
-             force=true to delete only its name and description"
+            "namespace '{id}' still has {configs} configurations{services}: remove them first, or \
+             {FORCE_PARAMETER_HINT} to delete only its name and description"
         );
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }

@@ -23,6 +23,7 @@ pub mod quorum;
 pub mod rebalance;
 pub mod record;
 pub mod version;
+pub mod write_failure;
 
 pub use members::{MemberList, MemberState};
 pub use message::DistroMessage;

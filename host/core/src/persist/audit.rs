@@ -3,7 +3,7 @@
 use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow, ApiKey, Role};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
-use crate::config::{Config, ProposedChange};
+use crate::config::{Config, ConfigKey, ProposedChange};
 use crate::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -314,6 +314,21 @@ fn join_bounded<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
         text.extend([if text.is_empty() { "" } else { ", " }, item]);
     }
     text
+}
+
+// The stored entries of every release identify their resource only by its description.
+impl ResourceChange {
+    /// Returns the configuration that the change is about, or whose proposal or migration it is about.
+    pub(super) fn config(&self) -> Option<ConfigKey> {
+        let (namespace, rest) = self.resource.split_once("configuration ")?.1.split_once('/')?;
+        let (group, data_id) = rest.split_once('/')?;
+        Some(ConfigKey::new(namespace, group, data_id))
+    }
+
+    /// Returns the service, given that the change is about an instance.
+    pub(super) fn service(&self) -> Option<&str> {
+        Some(self.resource.split_once(" of ")?.1)
+    }
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ impl AuditUsage {
 /// A change counts against its user, or its address if it is anonymous.
 /// A health transition counts against its service.
 fn owner(log: AuditLogKind, entry: &AuditEntry) -> &str {
-    let service = || Some(entry.changes.first()?.resource.split_once(" of ")?.1);
+    let service = || entry.changes.first()?.service();
     match log {
         AuditLogKind::Changes => entry.actor.name.as_deref().unwrap_or(&entry.actor.from),
         AuditLogKind::Health => service().unwrap_or_default(),

@@ -163,16 +163,9 @@ impl AuditEntry {
     /// Returns whether there were any.
     pub fn hide_plain_digests(&mut self, is_secret: impl Fn(&ConfigKey) -> bool) -> bool {
         let secrets =
-            self.changes.iter_mut().filter(|change| config_of(change).is_some_and(|key| is_secret(&key)));
+            self.changes.iter_mut().filter(|change| change.config().is_some_and(|key| is_secret(&key)));
         secrets.map(hide_plain_digests).filter(|is_changed| *is_changed).count() > 0
     }
-}
-
-/// Returns the configuration that a change is about, or whose proposal or migration it is about.
-fn config_of(change: &ResourceChange) -> Option<ConfigKey> {
-    let (namespace, rest) = change.resource.split_once("configuration ")?.1.split_once('/')?;
-    let (group, data_id) = rest.split_once('/')?;
-    Some(ConfigKey::new(namespace, group, data_id))
 }
 
 fn hide_plain_digests(change: &mut ResourceChange) -> bool {

@@ -4,6 +4,7 @@
 
 use super::{V1, V2};
 use crate::status::{corruption, raft_member};
+use muster_api::common::FORCE_FIELD_HINT;
 use muster_api::members::{GetRaftGroup, QuarantineEntry, RaftGroupStatus, RemainingVoters, RunRaftCommand};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -102,7 +103,7 @@ async fn remove(store: &Store, request: &RunRaftCommand) -> Result<usize, ApiErr
                 ApiError::illegal(format!("this node is not the leader; send the request to {address}"))
             }
             MembershipError::NoQuorum { .. } => {
-                ApiError::illegal(format!("{error}; or repeat the request with \"force\": true"))
+                ApiError::illegal(format!("{error}; or repeat the request with {FORCE_FIELD_HINT}"))
             }
             MembershipError::Unknown { .. } | MembershipError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())

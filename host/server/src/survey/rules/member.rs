@@ -9,6 +9,7 @@ use muster_base::date::format_utc;
 use muster_cluster::ConnectFailure;
 use muster_core::Millis;
 use muster_core::cluster::lag::Lag;
+use muster_core::cluster::write_failure::WriteFailureCause;
 
 /// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
 /// snapshot transfer.
@@ -131,12 +132,13 @@ fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<P
     Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
 }
 
-/// Describes failing durable writes. Members report the reason as text, which varies by release.
+/// Describes failing durable writes.
 pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str) -> Finding {
-    let advice = if reason.starts_with("no room") {
+    let cause = WriteFailureCause::of(reason);
+    let advice = if cause == WriteFailureCause::DiskFull {
         "free space on the disk, or delete configurations, which works on a full disk; writes resume \
          automatically"
-    } else if !["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
+    } else if cause == WriteFailureCause::Other {
         "check the logs of these members"
     } else if survey.quorum().available {
         "other members accept writes; check the network between this one and the leader"

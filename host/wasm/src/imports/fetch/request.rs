@@ -1,4 +1,7 @@
 //! Validates the path and headers of a plugin's request, and builds the HTTP request.
+//!
+//! The released `fetch-error` has no case for a malformed request, so plugins recognise these errors by their
+//! first words; see `MALFORMED_REQUEST` in `script-check`. Do not reword them.
 
 use super::destination::FetchDestination;
 use crate::bindings::since_v0_1_7::fetch::{FetchError, Request};

@@ -1,0 +1,51 @@
+//! Why durable writes fail through a member.
+//!
+//! Members of release 0.5.0 report the reason only as text, and classify the reasons of newer members by
+//! their first words. Those words are therefore part of the protocol.
+
+/// The start of every reason for [`WriteFailureCause::DiskFull`].
+pub const NO_ROOM: &str = "no room";
+/// The start of every reason for [`WriteFailureCause::NoLeader`].
+pub const NO_LEADER: &str = "no leader";
+/// [`NO_LEADER`] in earlier releases.
+const FORMER_NO_LEADER: &str = "nobody leads";
+
+/// The causes that need different repairs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteFailureCause {
+    /// A disk has too little space.
+    DiskFull,
+    /// The member reaches no leader.
+    NoLeader,
+    /// Any other cause.
+    Other,
+}
+
+impl WriteFailureCause {
+    /// Classifies the reason in a member's status.
+    pub fn of(reason: &str) -> Self {
+        if reason.starts_with(NO_ROOM) {
+            Self::DiskFull
+        } else if reason.starts_with(NO_LEADER) || reason.starts_with(FORMER_NO_LEADER) {
+            Self::NoLeader
+        } else {
+            Self::Other
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_of_release_0_5_0_are_classified() {
+        for (reason, cause) in [
+            ("no room for more durable data: /data", WriteFailureCause::DiskFull),
+            ("no leader, and its disk does not complete a write", WriteFailureCause::NoLeader),
+            ("the store of this node has stopped", WriteFailureCause::Other),
+        ] {
+            assert_eq!(WriteFailureCause::of(reason), cause);
+        }
+    }
+}
