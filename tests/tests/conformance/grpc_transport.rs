@@ -280,7 +280,7 @@ fn n230_connect_reset_redirects_a_client() {
     assert!(two.received().is_empty() && three.received().is_empty());
     one.call("HealthCheckRequest", "{}").fails("ErrorResponse", 500, 500);
     assert_eq!(two.call("HealthCheckRequest", "{}").kind, "HealthCheckResponse");
-    // O030: v3 uses POST for changes and wraps the response in an envelope.
+    // v3 uses POST for changes and wraps the response in an envelope.
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=2").data();
     let reset = three.wait_for(SHORT_TIMEOUT, |message| message.kind == "ConnectResetRequest");
     assert_eq!((&reset.json["serverIp"], &reset.json["serverPort"]), (&Value::Null, &Value::Null));
