@@ -66,8 +66,8 @@ pub struct PluginSourceFactory {
     replaced: Option<PluginVersion>,
     /// The file to record as active if the switch in progress succeeds.
     new_file: Option<PluginPackage>,
-    /// The input of the source that the switch in progress tries.
-    new_input: Option<Arc<LookupInput>>,
+    /// The input and the settings of the source that the switch in progress tries.
+    new_input: Option<(Arc<LookupInput>, muster_settings::LookupSettings)>,
 }
 
 impl PluginSourceFactory {
@@ -146,7 +146,7 @@ impl SourceFactory for PluginSourceFactory {
             self.node.port,
         )
         .await?;
-        self.new_input = Some(source.input.clone());
+        self.new_input = Some((source.input.clone(), settings.lookup.clone()));
         Ok(NewSource { source, schedule: LookupSchedule::from(&settings.lookup) })
     }
 
@@ -154,9 +154,9 @@ impl SourceFactory for PluginSourceFactory {
         if let Some(previous) = self.replaced.take().filter(|_| !used) {
             drop(self.node.host.activate(&previous));
         }
-        if let Some(input) = self.new_input.take().filter(|_| used) {
+        if let Some((input, settings)) = self.new_input.take().filter(|_| used) {
             input.move_secrets_to(&self.secrets);
-            self.active.set_input(input);
+            self.active.switch(input, settings);
         }
         if let Some(package) = self.new_file.take().filter(|_| used) {
             let identity = package.component.identity();

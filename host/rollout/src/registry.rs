@@ -53,4 +53,7 @@ pub trait RolloutRegistry: Send + Sync {
 
     /// Returns the call of the lookup in use, with its secrets unresolved, if it is the plugin `name`.
     fn lookup_call(&self, name: &str) -> Option<LookupCall>;
+
+    /// Returns the `[lookup]` section in use, if a switch has replaced the one that the node started with.
+    fn switched_lookup(&self) -> Option<Arc<muster_settings::LookupSettings>>;
 }

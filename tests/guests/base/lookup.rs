@@ -13,6 +13,9 @@ pub use muster::plugin::{
 pub type Settings = Vec<(String, String)>;
 
 pub trait Behaviour {
+    fn validate() -> Vec<Problem> {
+        Vec::new()
+    }
     fn find(node: ThisNode, settings: Settings, cookie: Option<Vec<u8>>) -> Result<Answer, Fault>;
 }
 
@@ -45,7 +48,7 @@ macro_rules! guest {
                 $crate::base::describe()
             }
             fn validate(_: $crate::base::Settings) -> Vec<$crate::base::Problem> {
-                Vec::new()
+                <$behaviour as $crate::base::Behaviour>::validate()
             }
         }
         impl $crate::base::exports::muster::plugin::lookup::Guest for Component {

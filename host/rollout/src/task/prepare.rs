@@ -192,10 +192,11 @@ impl RolloutTask {
         trust::check_upgrade(&capabilities(&old), &capabilities(&new), &digest, approved.as_deref()).map(drop)
     }
 
-    fn users(&self, identity: &PluginIdentity) -> PluginUsers {
+    pub(super) fn users(&self, identity: &PluginIdentity) -> PluginUsers {
         let RolloutContext { registry, settings, configs, .. } = &self.context;
         let mut users = PluginUsers::new(self.shared.0.trials.keep_calls(identity).all(), configs.clone());
-        users.collect(identity, &**registry, &self.lookup, &settings.load());
+        let switched = registry.switched_lookup();
+        users.collect(identity, &**registry, switched.as_deref().unwrap_or(&self.lookup), &settings.load());
         users
     }
 }

@@ -79,4 +79,8 @@ impl RolloutRegistry for RolloutTarget {
     fn lookup_call(&self, name: &str) -> Option<LookupCall> {
         self.lookup.call(name)
     }
+
+    fn switched_lookup(&self) -> Option<Arc<muster_settings::LookupSettings>> {
+        self.lookup.switched()
+    }
 }
