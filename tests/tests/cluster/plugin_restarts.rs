@@ -120,6 +120,28 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
 }
 
 #[test]
+fn a_returning_member_does_not_reinstall_a_rolled_back_file() {
+    let directories = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
+    let next = Cell::new(0);
+    let mut cluster = Cluster::start_with(3, |config| {
+        let directory = directories[next.replace(next.get() + 1)].path().to_string_lossy();
+        short_stages(config).text("plugins", "unsigned", "warn").text("plugins", "directory", &directory)
+    });
+    cluster.all().for_each(wait_writable);
+    write_plugin(&directories[0], CHECK, "connects");
+    wait_output(cluster.node(2), "plugin status guest", 0, &["the first version"]);
+    cluster.stop(2);
+    cluster.all().for_each(wait_writable);
+    for index in [0, 2] {
+        write_plugin(&directories[index], &format!("{CHECK}# the second version"), "connects");
+    }
+    wait_output(cluster.node(0), "plugin status guest", 0, &["active, replacing"]);
+    cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
+    cluster.revive(2);
+    wait_output(cluster.node(2), "plugin status guest", 0, &["has rolled back or replaced this version"]);
+}
+
+#[test]
 fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     let (config, address) = member_config();
     let (config, directory) = with_directory(config.set("cluster", "expect", "1"));
@@ -134,6 +156,8 @@ fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     assert_eq!(switch(&node).data(), true);
     let switched_to = active_version(&node);
     assert!(switched_to.is_string());
+    write_plugin(&directory, LOOKUP, "names_members:strict");
+    wait_output(&node, "plugin status guest", 0, &["lookup.settings are not accepted"]);
     node.stop();
     write_plugin(&directory, LOOKUP, "names_members:breaks");
     node.start_again();

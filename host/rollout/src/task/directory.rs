@@ -4,7 +4,7 @@ use super::RolloutTask;
 use super::cluster::RolloutProposal;
 use crate::RolloutError;
 use crate::package::{PluginPackage, VersionOrigin};
-use crate::plugins::PluginsError;
+use crate::plugins::{PluginIdentity, PluginsError};
 use muster_core::rollout::PluginDigests;
 use muster_raft::ProposeError;
 use muster_trust::TrustError;
@@ -46,6 +46,35 @@ impl RolloutTask {
         }
     }
 
+    /// Returns whether a file for the whole cluster was copied while this member was stopped.
+    fn is_missed_file(&self, identity: &PluginIdentity, path: &Path) -> bool {
+        let is_shared = self.context.links.is_some() && !self.is_local(identity);
+        is_shared && self.watcher.as_ref().is_some_and(|watcher| watcher.predates_start(path))
+    }
+
+    /// Waits until the desired state has all that the cluster has committed. Returns `false` if that fails.
+    async fn sync_desired(&self) -> bool {
+        let store = &self.context.store;
+        store.status().leader.is_some()
+            && store.read_barrier().await.is_ok()
+            && self.context.registry.sync().await
+    }
+
+    /// Returns whether this is the version that the cluster last rolled back or replaced.
+    fn is_superseded(&self, identity: &PluginIdentity, digests: &PluginDigests) -> bool {
+        self.context.desired.get(identity).is_some_and(|row| {
+            let rolled_back = row.rolled_back.as_ref().map(|rolled_back| &rolled_back.version);
+            rolled_back == Some(digests) || row.previous.as_ref() == Some(digests)
+        })
+    }
+
+    async fn record_file(&mut self, identity: &PluginIdentity, digests: PluginDigests, retry: bool) {
+        let entry = self.store.entry(identity, VersionOrigin::Directory);
+        entry.directory_file = Some(digests);
+        entry.retry = retry;
+        self.save().await;
+    }
+
     /// Handles a new or changed file in the plugin directory.
     async fn handle_file(&mut self, package: PluginPackage) {
         let identity = package.component.identity();
@@ -59,6 +88,15 @@ impl RolloutTask {
         if let Some(first) = last_file.filter(|first| *first != path) {
             let error = PluginsError::DuplicateName { name: identity.1, first, second: path.clone() };
             return self.skip_file(&path, &error);
+        }
+        // The other members may have had the same file, and decided on it since.
+        let is_missed = last.as_ref() != Some(&digests) && self.is_missed_file(&identity, &path);
+        let is_current = !is_missed || self.sync_desired().await;
+        if !is_current {
+            if let Some(watcher) = &mut self.watcher {
+                watcher.defer(&path, "it waits until this member has caught up with a leader");
+            }
+            return;
         }
         let origin = path.display().to_string();
         // An operator who copies the old version back expects the overwritten one to go no further. During
@@ -78,6 +116,11 @@ impl RolloutTask {
             self.install_local(&identity, package, None).await
         } else if self.is_desired(&identity, &digests) {
             Ok(())
+        } else if is_missed && self.is_superseded(&identity, &digests) {
+            let reason = "the cluster has rolled back or replaced this version; replace the file, or retry \
+                          with `muster plugin install`";
+            self.skip_file(&path, &reason);
+            return self.record_file(&identity, digests, false).await;
         } else {
             let action = self.prepare_install(&identity, package, None).await;
             action.map(|action| self.proposals.push(proposal(action)))
@@ -105,9 +148,6 @@ impl RolloutTask {
                 }
             }
         }
-        let entry = self.store.entry(&identity, VersionOrigin::Directory);
-        entry.directory_file = Some(digests);
-        entry.retry = is_untrusted;
-        self.save().await;
+        self.record_file(&identity, digests, is_untrusted).await;
     }
 }
