@@ -93,8 +93,8 @@ pub(crate) async fn parse(
     Ok(checker)
 }
 
-/// Checks that the caller may replace the `stored` checker by the `previous` one, which was validated when
-/// it was set.
+/// Checks that the caller may replace the `stored` checker by the `previous` one, and that the active
+/// version of its plugin does not reject it. Another version may have been active when it was set.
 pub(crate) async fn authorize_undo(
     call: &Call<'_>,
     previous: &CheckerSettings,
@@ -111,7 +111,22 @@ pub(crate) async fn authorize_undo(
     };
     let plugin = call.app.plugins.health_check(&previous.kind).ok_or_else(missing)?;
     let stored = stored.filter(|stored| stored.kind == previous.kind).map(|stored| &stored.settings);
-    checker_policy::authorize(call, &plugin, &previous.settings, stored).await
+    checker_policy::authorize(call, &plugin, &previous.settings, stored).await?;
+    // A plugin that is quarantined or overloaded must not prevent an undo. Its schema is still checked.
+    let problems = plugin.validate(&previous.settings).await.unwrap_or_else(|error| {
+        tracing::warn!(plugin = previous.kind, %error, "failed to validate before an undo");
+        Vec::new()
+    });
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
+    Err(ApiError::illegal(format!(
+        "the active version of {} rejects the previous check: {}. Set a check with `muster service check` or \
+         `muster check bind` instead",
+        previous.kind,
+        problems.join("; ")
+    )))
 }
 
 /// Describes the loaded health checks.
@@ -247,11 +262,11 @@ fn nacos_fields(kind: &str) -> Value {
     }
 }
 
-/// Renders numbers and booleans with their type. Redacts secrets, and any setting of a plugin that is not
-/// loaded, since it may be one.
+/// Renders numbers and booleans with their type. Redacts secrets, and any setting that no active version
+/// declares, since it may be one.
 fn render_setting(kind: &str, key: &str, value: &str, descriptor: Option<&Descriptor>) -> Value {
     let spec = descriptor.and_then(|descriptor| descriptor.settings.iter().find(|spec| spec.key == key));
-    let is_known = descriptor.is_some() || nacos_fields(kind).get(key).is_some();
+    let is_known = spec.is_some() || nacos_fields(kind).get(key).is_some();
     let typed = || serde_json::from_str(value).unwrap_or_else(|_| value.into());
     match spec.map(|spec| &spec.kind) {
         Some(SettingKind::Secret) => REDACTED.into(),
@@ -333,6 +348,8 @@ mod tests {
         };
         let view = render(&checker(r#"{"type":"X","n":5,"b":true,"token":"s","t":"7"}"#), Some(&descriptor));
         assert_eq!(view, json!({"type": "X", "n": 5, "b": true, "token": REDACTED, "t": "7"}));
+        let undeclared = render(&checker(r#"{"type":"X","password":"s"}"#), Some(&descriptor));
+        assert_eq!(undeclared["password"], REDACTED, "it may be a secret of another version");
         let without_plugin = render(&checker(r#"{"type":"X","n":5,"token":"s"}"#), None);
         assert_eq!(
             without_plugin,
