@@ -75,12 +75,29 @@ pub enum RolloutError {
         feature: String,
     },
     /// The previous version cannot be loaded.
-    #[error("{name}: the previous version cannot be loaded: {reason}")]
+    #[error(
+        "{name}: the previous version cannot be loaded: {reason}. To go back, install its files again, \
+         signed with a trusted key if this node requires one"
+    )]
     PreviousUnloadable {
         /// Plugin name.
         name: String,
         /// The cause.
         reason: String,
+    },
+    /// The previous version rejects settings that are in use.
+    #[error(
+        "{name} was not rolled back: the previous version rejects the settings of {user}: {problems}. Change \
+         those settings or stop using the plugin there, then run `muster plugin rollback {name}`; see \
+         \"A refused rollback\" in the manual"
+    )]
+    PreviousRejectsSettings {
+        /// Plugin name.
+        name: String,
+        /// Where the settings are used.
+        user: String,
+        /// The validation errors.
+        problems: String,
     },
     /// The version cannot be stored.
     #[error(transparent)]
@@ -108,6 +125,7 @@ impl From<RolloutError> for ApiError {
             | RolloutError::NoCandidate { .. }
             | RolloutError::NotPromotable { .. }
             | RolloutError::NoPrevious { .. }
+            | RolloutError::PreviousRejectsSettings { .. }
             | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }
             | RolloutError::OlderMember { .. }

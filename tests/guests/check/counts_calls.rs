@@ -21,6 +21,9 @@ impl Behaviour for Guest {
         describe(vec![text("what"), secret])
     }
     fn validate(settings: Settings) -> Vec<Problem> {
+        if what(&settings) == "login" {
+            return Vec::new();
+        }
         // Echoes the value that the host passed for the secret.
         let shown = settings.into_iter().filter(|(key, _)| key == "password");
         shown.map(|(key, message)| Problem { key, message }).collect()

@@ -186,6 +186,23 @@ fn check_filter_bind_and_unbind(cluster: &Cluster) {
     wait_all_list(usize::from(INSTANCES));
 }
 
+/// Rolls back to `previous`, which lacks the setting `password`.
+#[track_caller]
+fn check_rollback_validates_settings(cluster: &Cluster, previous: &str) {
+    let node = cluster.node(2);
+    let assert_ends = |args: &[&str], succeeds: bool, text: &str| {
+        let (code, output) = crate::lookup::muster(node, args);
+        assert!((code == Some(0)) == succeeds && output.contains(text), "{args:?}: {output}");
+    };
+    node.post("/nacos/v1/ns/service?serviceName=newer").ok();
+    assert_ends(&["service", "check", "newer", "guest", "what=login", "password=sesame"], true, "");
+    assert_ends(&["plugin", "rollback", "guest"], false, "the previous version rejects the settings");
+    assert_ends(&["service", "check", "newer", "TCP"], true, "");
+    node.post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
+    wait_all_active(cluster, previous);
+    assert_ends(&["service", "check", "newer", "--undo"], false, "rejects the previous check");
+}
+
 #[test]
 fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     let mut cluster = Cluster::start_with(3, fast_rollout);
@@ -220,8 +237,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     });
     let second = install(cluster.node(1), "counts_calls", &digest);
     wait_all_active(&cluster, &second);
-    cluster.node(2).post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
-    wait_all_active(&cluster, &first);
+    check_rollback_validates_settings(&cluster, &first);
 
     // A member that was down gets the version from its peers, not from the original source, and learns of new
     // grants.
@@ -355,6 +371,27 @@ fn signed_file_in_one_members_directory_activates_on_all() {
     let refused = cluster.node(2).http().send(&unsigned);
     assert_eq!(refused.status, 400, "{refused:?}");
     assert!(refused.body.contains("it is not signed"), "{refused:?}");
+}
+
+#[test]
+fn rollback_to_a_version_with_a_revoked_key_is_refused() {
+    let signed = [(); 2].map(|()| signed_plugin("connects"));
+    let trusting = |keys: Value| short_stages(Config::new()).set("plugins", "trust-keys", &keys.to_string());
+    let mut node = Node::with(trusting(json!([signed[0].1, signed[1].1])));
+    for (dir, _) in &signed {
+        let file = dir.path().join("guest.wasm");
+        let (code, output) =
+            crate::lookup::muster(&node, &["plugin", "install", &file.to_string_lossy(), "--wait"]);
+        assert_eq!(code, Some(0), "{output}");
+    }
+    eventually(ROLLOUT_TIMEOUT, || {
+        let seen = versions(&node);
+        ensure(seen["previous"].is_string(), || seen.to_string())
+    });
+    node.stop();
+    node.start_again_with(trusting(json!([signed[1].1])));
+    let refused = node.post("/nacos/v3/admin/muster/plugins/rollback?name=guest");
+    assert!(refused.body.contains("the previous version cannot be loaded"), "{refused:?}");
 }
 
 #[test]

@@ -197,8 +197,12 @@ impl RolloutTask {
         &mut self,
         identity: &PluginIdentity,
     ) -> Result<Option<PluginOp>, RolloutError> {
-        if let Some(action) = self.rollback_action(identity)? {
-            return Ok(Some(action));
+        let action = self.rollback_action(identity)?;
+        if self.restores_previous(identity, action.as_ref()) {
+            self.check_previous(identity).await?;
+        }
+        if action.is_some() {
+            return Ok(action);
         }
         if let Some(candidate) = self.candidate(identity) {
             let is_active = candidate.rollout.stage() == RolloutStage::Probation;

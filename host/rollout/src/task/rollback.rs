@@ -111,6 +111,62 @@ impl RolloutTask {
         self.save().await;
     }
 
+    /// Returns whether an operator's rollback restores this node's previous version. `action` is `None` for a
+    /// local rollback.
+    pub(super) fn restores_previous(&self, identity: &PluginIdentity, action: Option<&PluginOp>) -> bool {
+        let Some(entry) = self.store.get(identity).filter(|entry| entry.has_previous) else { return false };
+        let Some(PluginOp::RollBack { serial, .. }) = action else {
+            let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
+            return candidate.is_none_or(|candidate| candidate.rollout.stage() == RolloutStage::Probation);
+        };
+        self.context.desired.get(identity).is_some_and(|row| {
+            // A member that has missed a version has another previous one than the cluster.
+            let has_same_previous = row.previous.is_none() || row.previous == entry.previous;
+            row.active_serial == *serial && row.active == entry.active && has_same_previous
+        })
+    }
+
+    /// Checks that the previous version loads and does not reject the settings in use. It would ignore them
+    /// in a service, and in the settings file they would prevent the next start.
+    ///
+    /// Only for an operator's request: automatic and replicated rollbacks are never refused.
+    pub(super) async fn check_previous(&mut self, identity: &PluginIdentity) -> Result<(), RolloutError> {
+        let digests = self.store.get(identity).and_then(|entry| entry.previous.as_ref());
+        let version = match self.plugins.get(identity).and_then(|plugin| plugin.previous.clone()) {
+            Some(version) => version,
+            None => self.load(identity, digests).await?,
+        };
+        self.plugins.entry(identity.clone()).or_default().previous = Some(version.clone());
+        // It may have been in quarantine when it was replaced.
+        let was_disabled = version.is_disabled();
+        version.set_disabled(false);
+        let checked = self.check_previous_settings(identity, &version).await;
+        version.set_disabled(was_disabled);
+        checked
+    }
+
+    async fn check_previous_settings(
+        &self,
+        identity: &PluginIdentity,
+        version: &PluginVersion,
+    ) -> Result<(), RolloutError> {
+        for (settings, user) in self.users(identity).settings {
+            match version.validate(&settings).await {
+                Ok(problems) if problems.is_empty() => {}
+                Ok(problems) => {
+                    let name = identity.1.clone();
+                    let problems = problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+                    return Err(RolloutError::PreviousRejectsSettings { name, user, problems });
+                }
+                // The active version may be overloading the host, which must not prevent its rollback.
+                Err(error) => {
+                    tracing::warn!(plugin = identity.1, user, %error, "failed to validate before a rollback");
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Reactivates the previous version.
     pub(crate) async fn restore_previous(
         &mut self,
@@ -190,7 +246,7 @@ impl RolloutTask {
         let invalid = |reason: String| RolloutError::PreviousUnloadable { name: identity.1.clone(), reason };
         let component = match digests {
             Some(digests) => {
-                let package = self.store.package(digests)?;
+                let package = self.store.package(digests).map_err(|error| invalid(error.to_string()))?;
                 let origin = self.store.get(identity).map_or(VersionOrigin::Installed, |entry| entry.origin);
                 check_trust(&package, &self.trust, origin).map_err(|error| invalid(error.to_string()))?;
                 package.component
