@@ -41,6 +41,14 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
     let output = exits(&node, 0, "instance drain 127.0.0.5 --undo");
     assert!(output.contains("127.0.0.5:81 in web stays disabled") && output.contains("2 of 3 "), "{output}");
     assert_eq!(all(), before);
+
+    // Consumers skip an instance of weight 0, and call an unhealthy one under the protection threshold.
+    exits(&node, 0, "instance register db 127.0.0.50:90 -n prod --weight 0");
+    prints(&node, 1, "instance drain 127.0.0.5:90", "no healthy instance left: db");
+    node.post("/nacos/v1/ns/service?serviceName=sick&protectThreshold=0.5").ok();
+    node.post("/nacos/v1/ns/instance?serviceName=sick&ip=127.0.0.7&port=80&ephemeral=false&healthy=false")
+        .ok();
+    prints(&node, 1, "instance drain 127.0.0.7", "no healthy instance left: sick");
 }
 
 #[test]

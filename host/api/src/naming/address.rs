@@ -29,7 +29,8 @@ types! {
         pub service_name: String,
         /// Whether the caller may change the service.
         pub writable: bool,
-        /// The number of the service's enabled and healthy instances at other addresses.
+        /// The number of the service's enabled and healthy instances at other addresses, as consumers get
+        /// them. Retained instances and those of weight 0 do not count.
         pub available_elsewhere: usize,
         pub instance: InstanceState,
     }

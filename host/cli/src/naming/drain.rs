@@ -90,9 +90,9 @@ impl DrainArgs {
     }
 
     fn check_last_instances(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
-        let is_last = |found: &&AddressInstance| {
-            found.available_elsewhere == 0 && found.instance.healthy && found.instance.values.enabled
-        };
+        // An unhealthy instance counts too: a binding or the protection threshold may keep it in use.
+        let is_last =
+            |found: &&AddressInstance| found.available_elsewhere == 0 && found.instance.values.enabled;
         let services: BTreeSet<_> = instances
             .iter()
             .filter(|found| !is_copied(found))

@@ -7,6 +7,7 @@ use muster_api::naming::{AddressInstance, AddressInstances, GetAddress, Instance
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::instance::Instance;
+use muster_core::naming::OriginKind;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
 use std::net::Ipv6Addr;
@@ -19,7 +20,8 @@ const SERVICES_PER_STEP: usize = 64;
 struct FoundService {
     key: ServiceKey,
     instances: Vec<Arc<Instance>>,
-    available_elsewhere: usize,
+    /// The instances at other addresses that consumers call.
+    called_elsewhere: Vec<Arc<Instance>>,
 }
 
 pub(super) fn routes(table: &mut Table<'_>) {
@@ -55,9 +57,10 @@ async fn list(call: &Call<'_>) -> HttpResult {
                 && namespace_id.as_ref().is_none_or(|id| id == key.namespace())
                 && principal.allows(Action::Read, &key.into())
             {
-                let available_elsewhere =
-                    all.iter().filter(|one| one.enabled && one.healthy && !is_here(one)).count();
-                found.push(FoundService { key: key.clone(), instances, available_elsewhere });
+                let others = service.snapshot.served().filter(|one| !is_here(one));
+                let called_elsewhere =
+                    others.filter(|one| one.enabled && one.healthy && one.weight > 0.0).cloned().collect();
+                found.push(FoundService { key: key.clone(), instances, called_elsewhere });
             }
         }
         found.sort_unstable_by(|left, right| left.key.cmp(&right.key));
@@ -78,6 +81,9 @@ async fn list(call: &Call<'_>) -> HttpResult {
             .await?;
         for (service, (overridden, origins)) in services.iter().zip(details) {
             let key = &service.key;
+            // A retained instance has lost its client, so it may be dead.
+            let kinds = service.called_elsewhere.iter().map(|one| origins.of(one).kind);
+            let available_elsewhere = kinds.filter(|kind| *kind != OriginKind::Retained).count();
             instances.extend(service.instances.iter().map(|instance| {
                 let overridden = overridden.get(&instance.metadata_id());
                 AddressInstance {
@@ -85,7 +91,7 @@ async fn list(call: &Call<'_>) -> HttpResult {
                     group_name: key.group().to_owned(),
                     service_name: key.name().to_owned(),
                     writable: call.principal.allows(Action::Write, &key.into()),
-                    available_elsewhere: service.available_elsewhere,
+                    available_elsewhere,
                     instance: InstanceState {
                         registered: overridden.map(|one| (&*one.registered).into()),
                         overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),

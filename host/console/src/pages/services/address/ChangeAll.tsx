@@ -60,9 +60,8 @@ export function ChangeAll({ ip, change, instances, onClose }: Props): JSX.Elemen
       .map((one) => `${name(one)}: ${failures.get(locatedKey(one)) ?? t.changedMeanwhile}`);
     throw new Error(t.left(left.length, causes.join(' ')));
   }
-  const last = chosen.filter(
-    ({ instance, availableElsewhere }) => instance.enabled && instance.healthy && !availableElsewhere,
-  );
+  // An unhealthy instance counts too: a binding or the protection threshold may keep it in use.
+  const last = chosen.filter(({ instance, availableElsewhere }) => instance.enabled && !availableElsewhere);
   const takesLast = change === 'disable' && last.length > 0;
   const confirm = instanceText.confirm(instanceText[change], chosen.length);
   return (
