@@ -55,6 +55,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await setCheck('/theirs');
   await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
   await expect(path).toHaveValue('/theirs');
+  expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ metadata: KEEP });
   await expect
     .poll(() => api('GET', '/v3/admin/muster/explain', instance))
     .toMatchObject({ profile: { fall: { value: 5 }, minInterval: { value: 7000 }, maxInterval: { value: 7000 } } });

@@ -83,7 +83,7 @@ fn services_and_instances_are_managed_and_watched() {
     exits(&node, 0, "service update web --facts status");
     prints(&node, 0, "service show web", "DEFAULT HTTP 9000 status - set through the API");
     let shown = json(&node, "service show web");
-    assert_eq!(shown["metadata"], json!({"team": "shop", "muster.facts": "status"}));
+    assert_eq!(shown["metadata"], json!({"team": "shop", "muster.facts": "status", "muster.keep": "true"}));
     assert_eq!(shown["protectThreshold"], 0.3);
     node.put("/nacos/v1/ns/service?serviceName=web&protectThreshold=0&metadata=muster.facts%3Da%20b")
         .has(400, "not the name of a fact");
@@ -94,6 +94,10 @@ fn services_and_instances_are_managed_and_watched() {
     prints(&node, 0, "service show web", "DEFAULT HTTP 9000 role,status");
     exits(&node, 0, "service update web --single-primary=false");
     assert_eq!(json(&node, "service show web")["metadata"], shown["metadata"]);
+
+    exits(&node, 0, "service update web -m muster.keep=false");
+    exits(&node, 0, "service check web HTTP path=/up --port 9000");
+    assert_eq!(json(&node, "service show web")["metadata"]["muster.keep"], "false");
 
     prints(&node, 1, "service delete web", "still has instances");
     exits(&node, 0, "instance deregister web 127.0.0.5:80");

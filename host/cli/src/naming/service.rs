@@ -15,11 +15,11 @@ use muster_api::naming::{
 };
 use muster_api::views::ListServiceSummaries;
 use muster_command::arguments::{pair, script_setting};
-use muster_command::service_client::{Request, with_stored_metadata};
+use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
@@ -366,6 +366,16 @@ impl CheckArgs {
     }
 }
 
+/// Makes the service's own checks outlive its last instance, unless its metadata says otherwise.
+async fn keep_service(client: &ServiceClient<'_>) -> Result<(), Failure> {
+    let mut state = client.existing(client.current_state().await?)?;
+    if !state.metadata.contains_key(KEY_KEEP) && state.checks.iter().any(CheckState::is_stored) {
+        state.metadata.insert(KEY_KEEP.into(), "true".into());
+        client.send(&Request::save_service(&state, true)).await?;
+    }
+    Ok(())
+}
+
 async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     let CheckArgs { service, cluster, preview, output, .. } = arguments;
     let client = service.client().await?;
@@ -399,6 +409,15 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         Request::replace_check(cluster, &check)
     };
     client.send(&request).await?;
+    if !arguments.reset {
+        keep_service(&client).await.map_err(|failure| {
+            Failure::failed(format!(
+                "the check is saved, but may be removed once the service has no instances: {failure}. Run \
+                 `muster service update {} -m {KEY_KEEP}=true`",
+                client.arguments()
+            ))
+        })?;
+    }
     let state = client.existing(client.state().await?)?;
     if !all_pass {
         let option = if cluster == DEFAULT_CLUSTER {

@@ -12,6 +12,7 @@ import { useWritePermission } from '../service';
 import { type Fields, metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from '../useSettingsForm';
 import { CheckerFields, PortField } from './CheckerFields';
 import { type CheckType, filled, storedValues } from './checkTypes';
+import { keepService } from './keepService';
 import { type Test, TestCheck } from './TestCheck';
 import { splitTiming } from './TimingFields';
 import { t } from './text';
@@ -83,8 +84,10 @@ export function CheckForm(props: Props): JSX.Element {
   const form = useSettingsForm(props, {
     read: (stored) => storedFields(clusterIn(stored)),
     entered: (form) => ({ ...metadataFields(parseMetadata(fieldText(form, 'metadata'))), ...entered }),
-    write: (fields, expectedVersion) => call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }),
+    write: (fields, expectedVersion) =>
+      call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }).then(() => keepService(id)),
   });
+  const undo = (): Promise<void> => call('post', '/v3/admin/muster/check/undo', target).then(() => keepService(id));
   // A result holds only for the check that was tested, even if it arrives after an edit.
   const input = JSON.stringify(entered);
   const tests = tested?.input === input ? tested.tests : undefined;
@@ -116,7 +119,7 @@ export function CheckForm(props: Props): JSX.Element {
               icon={Undo2}
               missing={missing}
               disabled={form.isPending}
-              onClick={() => form.replace(() => call('post', '/v3/admin/muster/check/undo', target), t.restored)}
+              onClick={() => form.replace(undo, t.restored)}
             >
               {t.restore}
             </Button>

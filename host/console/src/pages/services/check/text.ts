@@ -38,6 +38,11 @@ export const t = {
   ),
   batches: tr('Also probe instances that are registered in a batch', '同时检查批量注册的实例'),
   restore: tr('Restore previous check', '恢复上一个检查'),
+  notKept: tr(
+    (cause: string) =>
+      `The check is saved, but may be removed once the service has no instances. Save it again. ${cause}`,
+    (cause) => `健康检查已保存，但服务没有实例后可能被删除。请再次保存。${cause}`,
+  ),
   restored: tr('The previous check is restored', '已恢复上一个检查'),
   save: tr(
     (cluster: string) => `Save for ${cluster}`,
