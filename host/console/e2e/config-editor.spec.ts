@@ -65,6 +65,7 @@ test('changes to the same line must be resolved, and a draft can be discarded', 
   await expect(editor(page)).toContainText(/<<<<<<< draft.*5s.*=======.*9s.*>>>>>>> published/);
   await button(page, 'Review and publish').click();
   await expect(page.getByText('Resolve the conflicts')).toBeVisible();
+  await expect(page.locator('.review-list .key')).toHaveCount(0);
   await expect(button(page, /^Publish to everyone/)).toBeDisabled();
   await button(page, 'Back to editing').click();
   await button(page, 'Discard my draft').click();

@@ -214,7 +214,7 @@ fn a_revert_undoes_every_kind_of_edit_but_no_later_change() {
         submit(&robot, false, json!([publish(name, "1")]));
     }
     muster(&ann, 0, &format!("{revert} --propose undo"), "Proposed the revert with 8 edits");
-    muster(&robot, 0, &revert, "Reverted");
+    assert!(muster(&robot, 0, &revert, "Reverted").contains("if this removes a key"));
     assert_eq!(state(), before);
     assert!(!is_stored(&node.data(), "Plain-Text"));
 }

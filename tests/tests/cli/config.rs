@@ -148,11 +148,13 @@ fn rollback_of_a_creation_deletes_only_what_has_not_changed_since() {
     let (succeeded, output) = config(&node, &["rollback", "app.yaml", &first]);
     assert!(!succeeded && output.contains(&format!("roll back change {second};")), "{output}");
     assert_eq!(config_detail(&node)["content"], "three");
-    assert!(config_ok(&node, &["rollback", "app.yaml", &second]).contains("Restored"));
+    let output = config_ok(&node, &["rollback", "app.yaml", &second]);
+    assert!(output.contains("Restored") && output.contains("if this removes a key"), "{output}");
     assert_eq!(config_detail(&node)["content"], "one");
 
     assert!(config_ok(&node, &["delete", "app.yaml"]).contains("Deleted"));
-    assert!(config_ok(&node, &["rollback", "app.yaml", &publish("new")]).contains("Deleted"));
+    let output = config_ok(&node, &["rollback", "app.yaml", &publish("new")]);
+    assert!(output.contains("Deleted") && output.contains("keep its values"), "{output}");
     assert!(config_ok(&node, &["delete", "app.yaml"]).contains("Nothing to delete"));
 }
 

@@ -18,6 +18,10 @@ use std::time::Duration;
 /// Time for other members to apply a change, and for a notified long poll to return.
 const LISTENER_DELAY: Duration = Duration::from_secs(1);
 
+/// Spring binds the new content to the existing beans, which resets no field.
+pub(super) const REMOVED_KEY_WARNING: &str = "if this removes a key, running Spring applications can keep \
+                                              its value: set the old value explicitly, or restart them";
+
 /// Arguments of `config set`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigSetArgs {
@@ -215,8 +219,9 @@ async fn deleted(config: &ConfigKeyArgs) -> String {
     let clients = write::reached_clients(&config.scope.server, config.params()).await;
     let arguments = config.arguments();
     format!(
-        "Deleted {config} for {clients}. To restore it, find the ID with \
-         `muster config history {arguments}`, and run `muster config rollback {arguments} ID`."
+        "Deleted {config} for {clients}. Running Spring applications keep its values until they restart. \
+         To restore it, find the ID with `muster config history {arguments}`, and run \
+         `muster config rollback {arguments} ID`."
     )
 }
 
@@ -282,7 +287,9 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
         ..PublishConfig::default()
     };
     let done = format!("Restored {config} to its content before change {number}");
-    publish(config, request, how, &done, None).await
+    publish(config, request, how, &done, None).await?;
+    warn(REMOVED_KEY_WARNING);
+    Ok(())
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.

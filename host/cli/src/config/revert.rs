@@ -1,6 +1,7 @@
 //! `muster config proposal revert`: makes or proposes the opposite of an approved proposal.
 
 use super::ConfigKeyArgs;
+use super::content::REMOVED_KEY_WARNING;
 use super::edits::print_edit;
 use super::findings::{print_findings, print_remaining_betas};
 use super::write::PublishArgs;
@@ -40,6 +41,9 @@ pub(super) async fn run(
     let plan = server.call(&GetRevert { proposal }).await?;
     let RevertPlan { namespace_id, comment, edits } = plan.data;
     edits.iter().filter_map(|planned| caveat(&planned.edit)).for_each(warn);
+    if edits.iter().any(|planned| matches!(planned.edit.action, EditAction::Publish | EditAction::Stop)) {
+        warn(REMOVED_KEY_WARNING);
+    }
     let change = ChangeRequest {
         namespace_id: Some(namespace_id),
         edits: edits.iter().map(|planned| planned.edit.clone()).collect(),

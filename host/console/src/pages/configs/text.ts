@@ -112,6 +112,10 @@ export const text = {
     'Its clients lose the configuration, but running Spring applications keep its values until they restart. It can be restored from the history.',
     '客户端将失去此配置，但运行中的 Spring 应用会保留其中的值，直到重启。可以从历史中恢复。',
   ),
+  removedKeyEffect: tr(
+    'Running Spring applications can keep the value of a removed key. Set the value that you want explicitly, or restart them.',
+    '运行中的 Spring 应用可能保留已删除键的值。请显式设置所需的值，或重启应用。',
+  ),
   added: tr('Added', '新增'),
   removed: tr('Removed', '删除'),
   more: tr(

@@ -3,7 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { Badge } from '../../../ui/Status';
 import { common } from '../../../ui/text';
 import { type KeyChange, keyChanges } from '../editor/keys';
-import { countLines } from '../editor/merge';
+import { countLines, hasConflictMarkers } from '../editor/merge';
 import { type ConfigType, editable } from '../model';
 import { text } from '../text';
 import type { EditReview } from './change';
@@ -47,6 +47,7 @@ function ContentSummary({ before, after, type }: ContentProps): JSX.Element {
         ))}
       </ul>
       {changes.length > SHOWN && <small class="muted">{text.more(changes.length - SHOWN)}</small>}
+      {removed > 0 && <small class="warning">{text.removedKeyEffect}</small>}
     </>
   );
 }
@@ -72,7 +73,7 @@ export function EditSummary({
   // A beta has no details of its own.
   const changed =
     after.rule && action === 'publish' ? [] : details(after).filter(([name, value]) => old.get(name) !== value);
-  const type = syntaxError ? undefined : editable(after.type);
+  const type = syntaxError || hasConflictMarkers(after.content ?? '') ? undefined : editable(after.type);
   return (
     <>
       {after.content !== null && before?.content !== null && (
