@@ -229,6 +229,10 @@ class Run {
     const { id, kind, base, content } = this.pick(this.proposals('revert'));
     await load(page, `proposals?id=${id}`);
     await expectContents(page, kind, content);
+    if (await page.getByText('This change has been undone').isVisible()) {
+      expect(this.model.current(kind), 'an undone change is not served').not.toBe(content);
+      return async () => false;
+    }
     await button(page, 'Revert').click();
     if (this.model.current(kind) !== content) {
       await expect(page.getByRole('alert'), 'a revert undoes no later change').toContainText(/since/);

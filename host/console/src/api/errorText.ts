@@ -99,7 +99,7 @@ const MESSAGES: [pattern: RegExp, zh: string, en?: string][] = [
     'This proposal has ended meanwhile. Nothing was changed.',
   ],
   [
-    /would undo later changes of (.+): undo those/,
+    /would undo later changes of (.+): unless it is already reverted/,
     '$1 在批准后又被修改过。请先撤销那些修改，或在历史中逐个回滚配置。',
     'This would undo what has changed in $1 since the approval. Revert that first, or roll back each configuration from its history.',
   ],

@@ -173,6 +173,7 @@ export const proposalText = {
     ),
   },
   revert: tr('Revert', '撤销变更'),
+  undone: tr('This change has been undone.', '此变更已被撤销。'),
   revertEffect: tr(
     'Restores everything that the proposal changed, in one change. If a job publishes these configurations from Git, revert the commit too.',
     '通过一次变更恢复此申请修改的全部内容。如果这些配置由任务从 Git 发布，请同时撤销对应的提交。',

@@ -47,6 +47,11 @@ function remarkOn({ base }: EditReview, isApproved: boolean): string | undefined
   return base.changed && !isApproved ? t.changedSince : undefined;
 }
 
+/** Returns whether an approved edit replaced a content that is now served again. */
+function isUndone({ base, after }: EditReview): boolean {
+  return !!base && !base.changed && base.version?.md5 !== after?.md5;
+}
+
 /** The review of a proposal. A proposal never changes, so an approval applies to exactly what this page has shown. */
 export function ProposalPage({ id }: { id: string }): JSX.Element {
   const [reveal, setRevealed] = useState(false);
@@ -67,11 +72,12 @@ export function ProposalPage({ id }: { id: string }): JSX.Element {
     .map((key) => missingPermission(session, 'write', 'configs', named(key)))
     .find(Boolean);
   const title = isWaiting ? t.waiting : label(t.states, release.outcome ?? release.state);
-  const followUp = isApproved ? (
-    <Revert id={id} missing={missing} />
+  const revert = review.edits.every(isUndone) ? (
+    <p class="secondary">{t.undone}</p>
   ) : (
-    <ProposeAgain proposal={release} edits={review.edits} missing={missing} />
+    <Revert id={id} missing={missing} />
   );
+  const followUp = isApproved ? revert : <ProposeAgain proposal={release} edits={review.edits} missing={missing} />;
   const footer = isWaiting ? (
     <Decision
       proposal={release}
