@@ -127,7 +127,14 @@ impl FitnessMonitor {
                 let committed = seen.committed.max(seen.applied);
                 Some(format!("{cause}; it has applied the log up to entry {} of {committed}", seen.applied))
             }
-            Defect::Refused if seen.data != DataState::Refused => Some(
+            Defect::Refused if seen.data == DataState::Refused => None,
+            Defect::Refused if seen.is_sole_voter && seen.is_founder => Some(
+                "it has the data of a standalone node, and its member list has led to another cluster. \
+                 Correct the data or the list, and restart it; see \"A member of another cluster\" in the \
+                 manual"
+                    .into(),
+            ),
+            Defect::Refused => Some(
                 "the other members reject it, because they have another cluster.secret or another Raft \
                  group, or run too old a release (see `muster status`)"
                     .into(),
@@ -135,7 +142,7 @@ impl FitnessMonitor {
             Defect::MissingKey => {
                 Some("it lacks an encryption key that a secret needs and another member has".into())
             }
-            Defect::Starting | Defect::Refused | Defect::Removed | Defect::Damaged => None,
+            Defect::Starting | Defect::Removed | Defect::Damaged => None,
         }
     }
 

@@ -187,8 +187,9 @@ impl Observation {
         let is_majority = |least: Standing| count(least) * 2 > self.members;
         if self.is_sole_voter && self.is_founder {
             // A former standalone node. Of two such nodes the later one yields, because a node contacts the
-            // listed members before it first reports that it serves.
-            return count(Standing::Proven) > 0;
+            // listed members before it first reports that it serves. It yields until its restart: the others
+            // may fall silent only because they are being restarted or recovered.
+            return was_outsider || count(Standing::Proven) > 0;
         }
         if self.is_sole_voter {
             // An operator chose its data, so it yields only to a working cluster. An election there, during

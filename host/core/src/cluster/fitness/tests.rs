@@ -162,7 +162,7 @@ fn former_standalone_node_yields_to_any_serving_member_and_a_restored_one_to_a_f
         },
         ..alone(DataState::CaughtUp)
     };
-    assert_eq!(history(|second| seen(true, second)), "0: refused withdrawn, 40: fit");
+    assert_eq!(history(|second| seen(true, second)), "0: refused withdrawn");
     assert_eq!(history(|second| seen(false, second)), "0: fit, 20: refused withdrawn, 40: fit");
 }
 
