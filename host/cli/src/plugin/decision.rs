@@ -12,13 +12,15 @@ use std::time::Duration;
 
 /// Time in which members apply a decision.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
+/// How often a replicated rollback gets that time. A member may have to compile the previous version.
+const REPLICATED_WAITS: u32 = 15;
 
 #[derive(Clone, Copy)]
 pub(super) enum Decision {
     Accept,
     Promote,
-    /// An installation or a rollback, after which all members must have the same version.
-    SelectVersion,
+    Install,
+    RollBack,
 }
 
 impl Decision {
@@ -30,7 +32,19 @@ impl Decision {
         kind: Option<&str>,
     ) -> Result<Vec<MemberPlugins>, Failure> {
         let mut members = read_members(server, name, kind).await?;
-        if !self.is_complete(&members) {
+        let (waits, advice) = if is_replicated(&members) {
+            let advice = "A member that joined later may lack the previous version. If `muster plugin status \
+                          --cluster` still shows a difference, install that version's files again.";
+            (REPLICATED_WAITS, advice)
+        } else {
+            let advice = "Each member rolls out an unsigned file by itself. Repeat the command with --server \
+                          for each member that needs it, not through a load balancer.";
+            (1, advice)
+        };
+        for _ in 0..waits {
+            if self.is_complete(&members) {
+                break;
+            }
             tokio::time::sleep(SETTLING_TIME).await;
             members = read_members(server, name, kind).await?;
         }
@@ -38,27 +52,30 @@ impl Decision {
             return Ok(members);
         }
         Err(Failure::failed(format!(
-            "the command has not reached every member:\n{}\nEach member rolls out an unsigned file by \
-             itself. Repeat the command with --server for each member that needs it, not through a load \
-             balancer.",
+            "the command has not reached every member:\n{}\n{advice}",
             describe(&members)
         )))
     }
 
     fn is_complete(self, members: &[MemberPlugins]) -> bool {
         let all = || members.iter().flat_map(plugins);
-        // A member that is down gets a replicated decision when it returns.
-        let is_replicated = members.iter().any(|member| member.local_rollout == Some(false));
-        if is_replicated || members.len() == 1 {
-            return true;
+        let has_one_version = all().map(digests).collect::<BTreeSet<_>>().len() <= 1;
+        if is_replicated(members) || members.len() == 1 {
+            // Every member gets a replicated decision, at the latest when it returns. But a rollback may
+            // need files that a member never had.
+            return has_one_version || !matches!(self, Self::RollBack);
         }
         let is_applied = match self {
             Self::Accept => all().all(|plugin| !has_candidate(plugin) || is_accepted(plugin)),
             Self::Promote => !all().any(has_candidate),
-            Self::SelectVersion => all().map(digests).collect::<BTreeSet<_>>().len() <= 1,
+            Self::Install | Self::RollBack => has_one_version,
         };
         is_applied && members.iter().all(|member| member.plugins.is_some())
     }
+}
+
+fn is_replicated(members: &[MemberPlugins]) -> bool {
+    members.iter().any(|member| member.local_rollout == Some(false))
 }
 
 async fn read_members(
@@ -142,13 +159,22 @@ mod tests {
     }
 
     #[test]
+    fn a_replicated_rollback_is_incomplete_while_a_running_member_keeps_the_version() {
+        let is_complete = |other: &[(&str, State)]| {
+            Decision::RollBack.is_complete(&[member(false, &[("old", State::Active)]), member(false, other)])
+        };
+        assert!(is_complete(&[("old", State::Active)]) && is_complete(&[]));
+        assert!(!is_complete(&[("new", State::Active)]));
+    }
+
+    #[test]
     fn a_local_decision_is_complete_only_once_every_member_has_it() {
         let paused: &[_] = &[("old", State::Active), ("new", State::Paused)];
         let withdrawn: &[_] = &[("old", State::Active), ("new", State::Withdrawn)];
         let active: &[_] = &[("new", State::Active)];
         let down: &[(&str, State)] = &[];
         for (decision, done) in
-            [(Decision::Accept, active), (Decision::Promote, active), (Decision::SelectVersion, withdrawn)]
+            [(Decision::Accept, active), (Decision::Promote, active), (Decision::Install, withdrawn)]
         {
             for (other, expected) in [(done, true), (paused, false), (down, false)] {
                 assert_eq!(decision.is_complete(&[member(true, done), member(true, other)]), expected);

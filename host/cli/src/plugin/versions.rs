@@ -133,7 +133,7 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
         let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
         print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
         if request.signature.is_none() && (install.wait || install.approve.is_some()) {
-            Decision::SelectVersion.confirm(server, &name, Some(kind.world())).await?;
+            Decision::Install.confirm(server, &name, Some(kind.world())).await?;
         }
         if install.wait {
             return wait_for_rollout(server, &name, kind.world(), &stored).await;
@@ -231,7 +231,7 @@ pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Fa
 }
 
 pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::SelectVersion)
+    plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::RollBack)
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {
