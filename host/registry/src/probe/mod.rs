@@ -69,7 +69,8 @@ pub fn start(
                 job = jobs.recv() => match job {
                     Some(job) => {
                         naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
-                        let id = job.id;let checker = job.checker.clone();
+                        let id = job.id;
+                        let checker = job.checker.clone();
                         let run = runner.run(*job);
                         if let Some(shadow) = run.shadow {
                             running.spawn(shadow);
@@ -163,8 +164,7 @@ impl ProbeRunner {
             .plugins
             .health_check(kind)
             .ok_or_else(|| inconclusive("plugin.missing", format!("unknown health check {kind}")))?;
-        let settings = resolve(&mut self.settings, &self.context.secrets, &check.descriptor(), checker);
-        let settings = settings.map_err(|message| inconclusive("settings.secret", message))?;
+        let settings = resolve(&mut self.settings, &self.context.secrets, &check.descriptor(), checker)?;
         Ok(CheckVersion { check, settings, targets: self.context.targets.clone() })
     }
 
@@ -179,7 +179,8 @@ impl ProbeRunner {
         let trial = self.context.trials.get(PluginKind::HealthCheck, &job.checker.kind).and_then(|state| {
             let check =
                 if state.is_probation() { &state.baseline } else { &state.candidate }.health_check()?;
-            // A missing secret was already reported, during validation or for the active version.
+            // A missing secret was already reported, during validation or for the active version. A version
+            // that lacks a setting is no baseline for this check.
             let settings =
                 resolve(&mut self.trial_settings, &self.context.secrets, &check.descriptor(), &job.checker)
                     .ok()?;
@@ -194,13 +195,13 @@ impl ProbeRunner {
 /// Resolves the secrets in a check's settings, using the cache.
 ///
 /// # Errors
-/// Returns a message that describes the problem with a secret.
+/// Returns the inconclusive report if a secret is unavailable, or if the version lacks a setting.
 fn resolve(
     cache: &mut ResolvedSettingsCache,
     secrets: &SecretStore,
     descriptor: &Arc<Descriptor>,
     checker: &Arc<CheckerSettings>,
-) -> Result<Arc<Settings>, String> {
+) -> Result<Arc<Settings>, ProbeReport> {
     let granted = secrets.granted();
     if let Some((cached_descriptor, cached_grants, settings)) = cache.get(checker)
         && Arc::ptr_eq(cached_descriptor, descriptor)
@@ -208,13 +209,26 @@ fn resolve(
     {
         return Ok(settings.clone());
     }
+    ensure_declared(descriptor, &checker.settings)?;
     let resolved = secrets.resolve_granted(descriptor, &checker.settings);
-    let settings = Arc::new(resolved.map_err(|error| error.to_string())?);
+    let settings = Arc::new(resolved.map_err(|error| inconclusive("settings.secret", error.to_string()))?);
     if cache.len() >= MAX_CACHED_SETTINGS {
         cache.clear();
     }
     cache.insert(checker.clone(), (descriptor.clone(), granted, settings.clone()));
     Ok(settings)
+}
+
+/// Fails for a setting of another version, as after an automatic rollback. This version would ignore it, and
+/// for example fail every server that needs the password.
+fn ensure_declared(descriptor: &Descriptor, settings: &Settings) -> Result<(), ProbeReport> {
+    let is_declared = |key: &String| descriptor.settings.iter().any(|spec| spec.key == *key);
+    let Some(key) = settings.keys().find(|key| !is_declared(key)) else { return Ok(()) };
+    let message = format!(
+        "{} {} has no setting '{key}': change the check, or install a version that has it",
+        descriptor.name, descriptor.version
+    );
+    Err(inconclusive("settings.unknown", message))
 }
 
 impl PendingProbe {
@@ -303,6 +317,20 @@ fn inconclusive(code: &str, message: String) -> ProbeReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_setting_of_another_version_is_inconclusive() {
+        let descriptor = Descriptor {
+            name: "ping".into(),
+            version: "1".into(),
+            summary: String::new(),
+            settings: Vec::new(),
+        };
+        assert!(ensure_declared(&descriptor, &Settings::new()).is_ok());
+        let settings = Settings::from([("password".into(), "sesame".into())]);
+        let verdict = ensure_declared(&descriptor, &settings).unwrap_err().verdict;
+        assert_eq!((verdict.outcome, &*verdict.code), (Outcome::Inconclusive, "settings.unknown"));
+    }
 
     #[tokio::test]
     async fn a_panic_in_a_check_is_inconclusive() {
