@@ -34,7 +34,8 @@ impl Decision {
         let mut members = read_members(server, name, kind).await?;
         let (waits, advice) = if is_replicated(&members) {
             let advice = "A member that joined later may lack the previous version. If `muster plugin status \
-                          --cluster` still shows a difference, install that version's files again.";
+                          --cluster` still shows a difference, install that version's files again, with \
+                          --server set to that member.";
             (REPLICATED_WAITS, advice)
         } else {
             let advice = "Each member rolls out an unsigned file by itself. Repeat the command with --server \
