@@ -264,6 +264,14 @@ fn blank_options_and_unknown_types_are_rejected() {
 }
 
 #[test]
+fn stopping_a_beta_warns_of_the_keys_that_it_added() {
+    let node = Node::start();
+    node.post("/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP&content=a&tag=blue").has(200, "true");
+    let output = config_ok(&node, &["delete", "app.yaml", "--beta=tag_blue"]);
+    assert!(output.contains("if this removes a key"), "{output}");
+}
+
+#[test]
 fn listen_writes_changes_to_a_file() {
     let (node, dir) = (Node::start(), tempfile::tempdir().expect("a directory"));
     let (source, copy) = (dir.path().join("source"), dir.path().join("copy"));

@@ -39,7 +39,7 @@ pub(crate) struct ConfigSetArgs {
     /// Comma-separated tags; unchanged if omitted
     #[arg(long, value_name = "WORDS")]
     tags: Option<String>,
-    /// Publish only if the current content has this MD5
+    /// Publish only if the current content has this MD5, or if the configuration does not exist
     #[arg(long, value_name = "MD5", value_parser = md5)]
     cas: Option<String>,
     /// Publish a beta release for the clients at these comma-separated addresses
@@ -202,7 +202,10 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
     let is_deleted = config.scope.server.find(&request).await?.is_some();
     print_line(&match (is_deleted, gray) {
         (true, None) => deleted(config).await,
-        (true, Some(name)) => format!("Deleted the beta release {name} of {config}."),
+        (true, Some(name)) => {
+            warn(REMOVED_KEY_WARNING);
+            format!("Deleted the beta release {name} of {config}.")
+        }
         (false, None) => format!("Nothing to delete: there is no {config}."),
         // After a typo here, the version that was meant would still be served.
         (false, Some(name)) => {

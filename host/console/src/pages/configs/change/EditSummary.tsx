@@ -66,8 +66,14 @@ export function EditSummary({
 }: {
   edit: EditReview;
 }): JSX.Element | null {
-  if (action === 'stop' || action === 'delete')
-    return <p class="secondary">{action === 'stop' ? text.stopEffect : text.deleteEffect}</p>;
+  if (action === 'delete') return <p class="secondary">{text.deleteEffect}</p>;
+  if (action === 'stop')
+    return (
+      <>
+        <p class="secondary">{text.stopEffect}</p>
+        <small class="warning">{text.removedKeyEffect}</small>
+      </>
+    );
   if (!after) return null;
   const old = new Map(details(before));
   // A beta has no details of its own.

@@ -100,7 +100,7 @@ export function EditSection(props: SectionProps): JSX.Element {
         {count > 1 && <small class="muted">{`${position + 1} / ${count}`}</small>}
       </div>
       <div class="findings">
-        {!isConcealed && layout !== 'edit' && (
+        {(!isConcealed || edit.action === 'delete' || edit.action === 'stop') && layout !== 'edit' && (
           <div class="stack">
             <EditSummary edit={edit} />
           </div>
