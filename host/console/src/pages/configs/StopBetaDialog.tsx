@@ -35,6 +35,7 @@ export function StopBetaDialog(props: Props): JSX.Element {
       onClose={props.onClose}
     >
       <p>{published(state) ? text.stopBetaEffect : text.stopOnlyBeta}</p>
+      <small class="warning">{text.removedKeyEffect}</small>
       <CommentField />
     </Dialog>
   );
