@@ -184,22 +184,20 @@ impl Observation {
     /// Returns whether the members that reject this one are the cluster, rather than the outsiders.
     fn is_outsider(&self, was_outsider: bool) -> bool {
         let count = |least: Standing| self.rejected_by.iter().filter(|peer| **peer >= least).count();
-        let is_majority = |least: Standing| count(least) * 2 > self.members;
         if self.is_sole_voter && self.is_founder {
             // A former standalone node. Of two such nodes the later one yields, because a node contacts the
             // listed members before it first reports that it serves. It yields until its restart: the others
             // may fall silent only because they are being restarted or recovered.
             return was_outsider || count(Standing::Proven) > 0;
         }
-        if self.is_sole_voter {
-            // An operator chose its data, so it yields only to a working cluster. An election there, during
-            // which no member is fit, must not put it back in service.
-            return is_majority(if was_outsider { Standing::Proven } else { Standing::Fit });
-        }
         match self.data {
-            _ if self.has_quorum => false,
-            // A quorum has accepted it before, so it yields only to another.
-            DataState::CaughtUp => is_majority(Standing::Fit),
+            _ if self.has_quorum && !self.is_sole_voter => false,
+            // The others may elect a leader or lose a member. That must not put it back in service.
+            _ if was_outsider => count(Standing::Proven) > 0,
+            // A quorum has accepted it, or an operator has chosen its data, so it yields only to a quorum.
+            data if data == DataState::CaughtUp || self.is_sole_voter => {
+                count(Standing::Fit) * 2 > self.members
+            }
             _ => count(Standing::Proven) > 0,
         }
     }

@@ -167,6 +167,15 @@ fn former_standalone_node_yields_to_any_serving_member_and_a_restored_one_to_a_f
 }
 
 #[test]
+fn old_member_stays_withdrawn_when_the_restored_cluster_loses_its_quorum() {
+    let seen = |second| Observation {
+        rejected_by: if second < 10 { vec![Standing::Fit; 2] } else { vec![Standing::Proven] },
+        ..alone(DataState::CaughtUp)
+    };
+    assert_eq!(history(seen), "0: refused withdrawn");
+}
+
+#[test]
 fn rejections_never_leave_a_cluster_without_a_serving_member() {
     for size in 2..=5 {
         for case in 0..8_u32.pow(size) {
