@@ -49,7 +49,7 @@ def simulation_seeds() -> Totals:
 
 def accident_seeds() -> Totals:
     command = ["cargo", "test", "--locked", "--package=muster-tests", "--test=production", "accidents"]
-    return programs.run_logged(command, ROOT, {"SEEDS": "healthy,0,1,3,4,5,20"}, "accidents", expected=None)
+    return programs.run_logged(command, ROOT, {"SEEDS": "healthy,0,1,2,3,4,5,6,20"}, "accidents", expected=None)
 
 
 def build_benchmarks() -> None:

@@ -229,14 +229,6 @@ EXTENDED = [
         excluded_tests=PLUGIN_SERIES,
     ),
     Suite(
-        "drills",
-        "clusters under load while leaders are lost, and members are cloned, replaced and added",
-        Lane.COMPUTING,
-        tools=("java-3", "go-grpc", "python-http", "python-3"),
-        tests=("clients::drills::*",),
-        steps=(scenarios.drill_table,),
-    ),
-    Suite(
         "production",
         "examples/production: its README, the manual's commands and recipes, and the accident drill with real SDKs",
         Lane.COMPUTING,
@@ -280,13 +272,6 @@ EXTENDED = [
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
-    Suite(
-        "bench",
-        "the benchmarks' own tests",
-        Lane.COMPUTING,
-        build=(scenarios.build_benchmark_tests,),
-        steps=(scenarios.benchmark_tests,),
-    ),
 ]
 
 # These do not fit into CI's time. In `tests/run full`, each replaces the extended suite of which it is the complete form.
@@ -311,6 +296,21 @@ COMPLETE = {
 }
 # Neither do these, which `tests/run full` adds.
 LONG = [
+    Suite(
+        "drills",
+        "clusters under load while leaders are lost, and members are cloned, replaced and added",
+        Lane.COMPUTING,
+        tools=("java-3", "go-grpc", "python-http", "python-3"),
+        tests=("clients::drills::*",),
+        steps=(scenarios.drill_table,),
+    ),
+    Suite(
+        "bench",
+        "the benchmarks' own tests",
+        Lane.COMPUTING,
+        build=(scenarios.build_benchmark_tests,),
+        steps=(scenarios.benchmark_tests,),
+    ),
     Suite("rustdoc", "the documentation of all crates", Lane.BACKGROUND, steps=(checks.rustdoc,)),
     Suite("seeds", "more seeds of the cluster simulation", Lane.BACKGROUND, steps=(scenarios.simulation_seeds,)),
     Suite(

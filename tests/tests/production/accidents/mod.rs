@@ -29,7 +29,7 @@ use std::time::Duration;
 use writes::Writes;
 
 /// The seeds that run by default. The suite `accidents` runs more, and `healthy`, which has no faults.
-const SEEDS: &str = "2,6,17,40";
+const SEEDS: &str = "17,40";
 /// Longer than a member must lag or differ to be reported.
 const HEALTHY_DURATION: Duration = Duration::from_secs(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
