@@ -65,8 +65,8 @@ export const listText = {
     (count) => `删除 ${count} 个配置`,
   ),
   deleteEffect: tr(
-    'Listening clients are notified at once, and running betas end. To restore a configuration, choose Deleted in the list.',
-    '监听的客户端会立即收到通知，进行中的灰度将结束。可以在列表的“已删除”中恢复配置。',
+    'Listening clients are notified at once, and running betas end. To restore a configuration, choose Deleted in the list. Running Spring applications keep its values until they restart.',
+    '监听的客户端会立即收到通知，进行中的灰度将结束。可以在列表的“已删除”中恢复配置。运行中的 Spring 应用会保留其中的值，直到重启。',
   ),
   deleted: tr(
     (count: number) => `Deleted ${plural(count, 'configuration')}`,
