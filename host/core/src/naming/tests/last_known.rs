@@ -152,6 +152,8 @@ fn overlay_expires_only_after_the_last_known_instances_of_its_service_are_gone()
         metadata_id: at(80).metadata_id(),
         overlay: Some(OVERLAY),
     });
+    // The first tick starts the sweeps.
+    node.run_to(1);
     node.run_to(100_000);
     assert_eq!((last_known_count(&node), node.rows.0.len()), (0, 1));
     node.run_to(130_000);
