@@ -78,7 +78,7 @@ pub(crate) struct StoreInner {
     fitness: Mutex<Fitness>,
     pub(crate) install_space: InstallSpace,
     /// See [`membership_lock`].
-    membership_mutex: tokio::sync::Mutex<()>,
+    pub(crate) membership_mutex: tokio::sync::Mutex<()>,
     /// Background tasks; empty once shutting down.
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }

@@ -163,17 +163,32 @@ impl Store {
         }
     }
 
+    /// Returns whether this member has all committed entries, and its vote counts in every quorum.
+    ///
+    /// Operators stop the next member once this one is ready. During joint consensus, the group still needs
+    /// a quorum of the old voters, to which a replacement adds nothing.
+    async fn has_caught_up(&self) -> bool {
+        let metrics = self.0.engine.load().metrics.clone();
+        let membership = metrics.borrow().membership_config.clone();
+        let voter_sets = membership.membership().get_joint_config();
+        let is_voter =
+            !voter_sets.is_empty() && voter_sets.iter().all(|voters| voters.contains(&self.node_id()));
+        if !is_voter || self.0.fault.load().is_some() || self.read_barrier().await.is_err() {
+            return false;
+        }
+        // A new leader could still undo a promotion that is not committed.
+        *membership.log_id() <= metrics.borrow().last_applied
+    }
+
     /// Returns whether the state is final. A member that has caught up stays so, even if it lags later.
     pub(crate) async fn update_join_state(&self) -> bool {
         let current = self.0.join_state.borrow().clone();
         if matches!(current, JoinState::CaughtUp | JoinState::Refused(_)) {
             return true;
         }
-        let status = self.status();
-        let is_voter = status.members.iter().any(|member| member.id == status.node_id && member.voter);
         let next = if self.group().is_none() {
             JoinState::NoGroup
-        } else if is_voter && self.0.fault.load().is_none() && self.read_barrier().await.is_ok() {
+        } else if self.has_caught_up().await {
             self.0.context.node_state.set_loaded();
             JoinState::CaughtUp
         } else {

@@ -1,8 +1,8 @@
 //! Membership changes that overlap or are interrupted.
 
 use super::cluster::{Member, MemoryNetwork, write};
-use crate::types::Metrics;
-use crate::{MembershipError, Store};
+use crate::types::{Metrics, Node};
+use crate::{JoinState, MembershipError, Store};
 use futures_util::FutureExt;
 use muster_core::persist::MemoryRows;
 use openraft::ChangeMembers;
@@ -21,7 +21,11 @@ async fn start_group<const N: usize>(network: &MemoryNetwork, directory: &Path) 
 }
 
 async fn wait_for_voters(store: &Store, voters: &[u64]) {
-    let expected = [BTreeSet::from_iter(voters.iter().copied())];
+    wait_for_voter_sets(store, &[voters]).await;
+}
+
+async fn wait_for_voter_sets(store: &Store, sets: &[&[u64]]) {
+    let expected: Vec<_> = sets.iter().map(|voters| BTreeSet::from_iter(voters.iter().copied())).collect();
     let is_applied = |metrics: &Metrics| {
         *metrics.membership_config.membership().get_joint_config() == expected
             && metrics.last_applied >= *metrics.membership_config.log_id()
@@ -128,4 +132,31 @@ async fn member_that_just_stopped_does_not_count_towards_the_remaining_quorum() 
     let result = first.store.remove_member(3, false).await;
     assert_eq!(result, Err(MembershipError::NoQuorum { id: 3, left: 2, reachable: 1 }));
     write(&first.store, &mut MemoryRows::default(), "still writable").await;
+}
+
+#[tokio::test]
+async fn replacement_is_ready_only_when_another_member_may_stop() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, _second, third] = start_group(&network, directory.path()).await;
+    third.stop(&network).await;
+    let fourth = Member::start(&network, directory.path(), 4).await;
+
+    // Holding the mutex keeps the leader from leaving joint consensus.
+    let guard = first.store.0.membership_mutex.lock().await;
+    let engine = first.store.0.engine.load_full();
+    engine.raft.add_learner(4, Node::new("10.0.0.4:7848"), true).await.unwrap();
+    let change = ChangeMembers::ReplaceAllVoters(BTreeSet::from([1, 2, 4]));
+    assert!(engine.raft.change_membership(change, false).now_or_never().is_none());
+    drop(engine);
+    wait_for_voter_sets(&fourth.store, &[&[1, 2, 3], &[1, 2, 4]]).await;
+    fourth.store.update_join_state().await;
+    let mut join_state = fourth.store.join_state();
+    assert_eq!(*join_state.borrow(), JoinState::Joining);
+
+    drop(guard);
+    let ready = join_state.wait_for(|state| *state == JoinState::CaughtUp);
+    tokio::time::timeout(Duration::from_secs(20), ready).await.unwrap().unwrap();
+    first.stop(&network).await;
+    let wait = fourth.store.0.engine.load().raft.wait(Some(Duration::from_secs(20)));
+    wait.metrics(|metrics| matches!(metrics.current_leader, Some(2 | 4)), "a new leader").await.unwrap();
 }
