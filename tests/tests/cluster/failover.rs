@@ -1,5 +1,6 @@
 //! Acknowledged registrations, deregistrations and heartbeats take effect when a member or a link fails.
 
+use crate::lookup::muster;
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up, wait_for_leader};
 use muster_tests::wait::{ensure, pause};
@@ -94,6 +95,38 @@ fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
         let lists: Vec<Value> = cluster.all().map(|node| list(node, &service)).collect();
         ensure(lists.iter().all(|list| versions(list) == ["new"]), || format!("{lists:?}"))
     });
+}
+
+#[test]
+fn a_drain_does_not_count_an_instance_that_another_member_retains() {
+    let drain = |node: &Node, expected_code, expected_text| {
+        eventually(DEADLINE, || {
+            let (code, text) = muster(node, &["instance", "drain", "127.0.0.1:6", "--dry-run"]);
+            ensure(code == Some(expected_code) && text.contains(expected_text), || text)
+        });
+    };
+    let mut cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    let (leaving, survivor, service) = (connect(cluster.node(0)), connect(cluster.node(2)), name("orders"));
+    register(&leaving, &service, 5, "leaving");
+    register(&survivor, &service, 6, "survivor");
+    wait_all_list_ports(&cluster, &service, &[5, 6], DEADLINE);
+    drain(cluster.node(2), 0, "Would disable");
+
+    // The client is asked to reconnect and never returns, which only its member knows.
+    cluster.node(0).post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
+    leaving.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
+    drop(leaving);
+    for node in cluster.all() {
+        drain(node, 1, "no healthy instance left");
+        assert_eq!(ports(node, &service), [5, 6], "refused only after the instance had expired");
+    }
+
+    let restarted = connect(cluster.node(2));
+    register(&restarted, &service, 5, "restarted");
+    drain(cluster.node(2), 0, "Would disable");
+    cluster.kill(1);
+    drain(cluster.node(2), 0, "did not report which clients it has lost");
 }
 
 #[test]

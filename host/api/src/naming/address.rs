@@ -1,6 +1,7 @@
 //! The instances at one address.
 
 use super::{InstanceState, ReadConsistency};
+use crate::common::MissingMember;
 
 types! {
     /// List the instances at an address in all services, with their overrides.
@@ -21,6 +22,9 @@ types! {
         pub complete: bool,
         /// Sorted by namespace, group, service and address.
         pub instances: Vec<AddressInstance>,
+        /// Members whose retained instances are not known. `availableElsewhere` may count those instances.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
     }
 
     pub struct AddressInstance {

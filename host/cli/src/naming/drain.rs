@@ -2,7 +2,8 @@
 
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
-use crate::{Failure, eprint_line, origin, print_line};
+use crate::{Failure, eprint_line, origin, print_line, warn};
+use muster_api::common::MissingMember;
 use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
 use muster_base::escape;
 use muster_command::namespaces;
@@ -109,6 +110,19 @@ impl DrainArgs {
         )))
     }
 
+    /// Only warns, because a drain must remain possible while a member is down.
+    fn warn_of_missing_members(&self, missing: &[MissingMember]) {
+        if self.undo || self.force {
+            return;
+        }
+        for MissingMember { member, reason, .. } in missing {
+            warn(format!(
+                "member {member} did not report which clients it has lost: {reason}. Check that the \
+                 services' other instances are running."
+            ));
+        }
+    }
+
     /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
     async fn change(&self, instances: &[AddressInstance]) {
         for found in instances.iter().filter(|found| self.needs_change(found)) {
@@ -189,6 +203,7 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         }
     }
     arguments.check_last_instances(&before.instances)?;
+    arguments.warn_of_missing_members(&before.missing_members);
     if arguments.dry_run {
         arguments.check_sources(&before.instances)?;
     } else {

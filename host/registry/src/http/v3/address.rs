@@ -2,8 +2,10 @@
 
 use crate::http::call::Call;
 use crate::http::router::{HttpResult, Table};
+use crate::http::survey::retained::RetainedByPeers;
 use crate::http::{long_reply, reply};
 use muster_api::naming::{AddressInstance, AddressInstances, GetAddress, InstanceState, ReadConsistency};
+use muster_cluster::{Aggregated, missing_members};
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::instance::Instance;
@@ -67,6 +69,12 @@ async fn list(call: &Call<'_>) -> HttpResult {
         found
     };
     let found = call.app.lists.catalog().offload(&long_reply::caller(call), search).await?;
+    let ephemeral: Vec<_> = found
+        .iter()
+        .filter(|service| service.called_elsewhere.iter().any(|one| one.ephemeral))
+        .map(|service| &service.key)
+        .collect();
+    let Aggregated { value: retained, missing } = RetainedByPeers::fetch(call.app, &ephemeral).await;
     let mut instances = Vec::new();
     for services in found.chunks(SERVICES_PER_STEP) {
         let keys: Vec<_> = services.iter().map(|service| service.key.clone()).collect();
@@ -82,8 +90,9 @@ async fn list(call: &Call<'_>) -> HttpResult {
         for (service, (overridden, origins)) in services.iter().zip(details) {
             let key = &service.key;
             // A retained instance has lost its client, so it may be dead.
-            let kinds = service.called_elsewhere.iter().map(|one| origins.of(one).kind);
-            let available_elsewhere = kinds.filter(|kind| *kind != OriginKind::Retained).count();
+            let is_retained =
+                |one: &Instance| origins.of(one).kind == OriginKind::Retained || retained.contains(key, one);
+            let available_elsewhere = service.called_elsewhere.iter().filter(|one| !is_retained(one)).count();
             instances.extend(service.instances.iter().map(|instance| {
                 let overridden = overridden.get(&instance.metadata_id());
                 AddressInstance {
@@ -102,5 +111,6 @@ async fn list(call: &Call<'_>) -> HttpResult {
             }));
         }
     }
-    long_reply::json(call, instances.len(), reply::enveloped(AddressInstances { complete, instances })).await
+    let list = AddressInstances { complete, instances, missing_members: missing_members(missing) };
+    long_reply::json(call, list.instances.len(), reply::enveloped(list)).await
 }
