@@ -105,21 +105,24 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
             ensure(code == Some(expected_code) && text.contains(expected_text), || text)
         });
     };
-    let mut cluster = Cluster::start(3);
+    // Longer than the deadline, so that no refusal is due to an expiry.
+    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "120s"));
     wait_all_up(&cluster);
-    let (leaving, survivor, service) = (connect(cluster.node(0)), connect(cluster.node(2)), name("orders"));
-    register(&leaving, &service, 5, "leaving");
+    let (survivor, service) = (connect(cluster.node(2)), name("orders"));
     register(&survivor, &service, 6, "survivor");
-    wait_all_list_ports(&cluster, &service, &[5, 6], DEADLINE);
-    drain(cluster.node(2), 0, "Would disable");
 
-    // The client is asked to reconnect and never returns, which only its member knows.
-    cluster.node(0).post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
-    leaving.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
-    drop(leaving);
-    for node in cluster.all() {
-        drain(node, 1, "no healthy instance left");
-        assert_eq!(ports(node, &service), [5, 6], "refused only after the instance had expired");
+    // The client leaves two members in turn. Each knows only of the end of its own connection.
+    for member in [cluster.node(0), cluster.node(1)] {
+        let leaving = connect(member);
+        register(&leaving, &service, 5, "leaving");
+        cluster.all().for_each(|node| drain(node, 0, "Would disable"));
+        member.post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
+        leaving.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
+        drop(leaving);
+        for node in cluster.all() {
+            drain(node, 1, "no healthy instance left");
+            assert_eq!(ports(node, &service), [5, 6]);
+        }
     }
 
     let restarted = connect(cluster.node(2));

@@ -64,7 +64,9 @@ pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
 pub use registrations::{RegisteredService, Registrations};
-pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
+pub use retention::{
+    InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, RetainedPublications, SOURCE_GRACE, SourceSilence,
+};
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
 pub use snapshot::{

@@ -13,7 +13,7 @@ mod replacement;
 mod returns;
 mod source;
 
-pub use origin::{InstanceOrigin, OriginKind, Origins};
+pub use origin::{InstanceOrigin, OriginKind, Origins, RetainedPublications};
 pub(super) use replacement::{MAX_REMOVALS_PER_ROUND, Suspicion};
 pub use source::{SOURCE_GRACE, SourceSilence};
 

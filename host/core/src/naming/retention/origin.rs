@@ -61,10 +61,44 @@ impl Origins {
     }
 }
 
+/// Retained publications, with the time that each has left.
+pub type RetainedPublications = BTreeMap<PublicationKey, Millis>;
+
 impl Naming {
-    /// Returns the origins of the instances of `service`. Members do not tell each other which connections
-    /// they retain, so those of another member count as registered while it serves.
+    /// Returns the publications in `services` whose connections this member knows to be lost.
+    pub fn retained_publications(&self, now: Millis, services: &[ServiceKey]) -> RetainedPublications {
+        let mut retained = RetainedPublications::new();
+        for service in services {
+            let Some(entry) = self.registry.services.get(service) else { continue };
+            for (client, _) in entry.publications.iter() {
+                let key = PublicationKey::new(client, service);
+                if let Some(until) = self.retained_until(now, &key) {
+                    retained.insert(key, until.since(now));
+                }
+            }
+        }
+        retained
+    }
+
+    /// Returns the origins of the instances of `service`. Distro does not replicate which connections a
+    /// member retains, so those of another member count as registered while it serves.
     pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
+        self.origins_with(now, service, &RetainedPublications::new())
+    }
+
+    /// Like [`Self::origins`], but also considers the publications that other members have `reported`.
+    pub fn origins_with(
+        &self,
+        now: Millis,
+        service: &ServiceKey,
+        reported: &RetainedPublications,
+    ) -> Origins {
+        let retained_until = |client: &ClientId| {
+            let key = PublicationKey::new(client, service);
+            // This member knows best whether its own connections are open.
+            let remaining = reported.get(&key).filter(|_| self.is_remote_or_ended(client));
+            self.retained_until(now, &key).or(remaining.map(|remaining| now + *remaining))
+        };
         let last_known = &self.registry.last_known;
         let mut origins = BTreeMap::new();
         // In rising order of precedence.
@@ -76,7 +110,7 @@ impl Naming {
         }
         let entry = self.registry.services.get(service);
         let mut publications: Vec<_> = (entry.into_iter().flat_map(|entry| entry.publications.iter()))
-            .map(|(client, one)| (self.retained_until(now, &PublicationKey::new(client, service)), one))
+            .map(|(client, one)| (retained_until(client), one))
             .collect();
         publications.sort_unstable_by_key(|(until, _)| until.unwrap_or(Millis(u64::MAX)));
         for (until, publication) in publications {

@@ -2,7 +2,7 @@
 
 use crate::http::call::Call;
 use crate::http::router::{HttpResult, Table};
-use crate::http::survey::retained::RetainedByPeers;
+use crate::http::survey::retained;
 use crate::http::{long_reply, reply};
 use muster_api::naming::{AddressInstance, AddressInstances, GetAddress, InstanceState, ReadConsistency};
 use muster_cluster::{Aggregated, missing_members};
@@ -71,28 +71,29 @@ async fn list(call: &Call<'_>) -> HttpResult {
     let found = call.app.lists.catalog().offload(&long_reply::caller(call), search).await?;
     let ephemeral: Vec<_> = found
         .iter()
-        .filter(|service| service.called_elsewhere.iter().any(|one| one.ephemeral))
+        .filter(|service| service.instances.iter().chain(&service.called_elsewhere).any(|one| one.ephemeral))
         .map(|service| &service.key)
         .collect();
-    let Aggregated { value: retained, missing } = RetainedByPeers::fetch(call.app, &ephemeral).await;
+    let Aggregated { value: reported, missing } = retained::fetch(call.app, &ephemeral).await;
+    let reported = Arc::new(reported);
     let mut instances = Vec::new();
     for services in found.chunks(SERVICES_PER_STEP) {
         let keys: Vec<_> = services.iter().map(|service| service.key.clone()).collect();
+        let reported = reported.clone();
         let details = call
             .app
             .naming
             .step(move |naming, now| {
                 keys.iter()
-                    .map(|key| (naming.overridden_instances(key), naming.origins(now, key)))
+                    .map(|key| (naming.overridden_instances(key), naming.origins_with(now, key, &reported)))
                     .collect::<Vec<_>>()
             })
             .await?;
         for (service, (overridden, origins)) in services.iter().zip(details) {
             let key = &service.key;
             // A retained instance has lost its client, so it may be dead.
-            let is_retained =
-                |one: &Instance| origins.of(one).kind == OriginKind::Retained || retained.contains(key, one);
-            let available_elsewhere = service.called_elsewhere.iter().filter(|one| !is_retained(one)).count();
+            let kinds = service.called_elsewhere.iter().map(|one| origins.of(one).kind);
+            let available_elsewhere = kinds.filter(|kind| *kind != OriginKind::Retained).count();
             instances.extend(service.instances.iter().map(|instance| {
                 let overridden = overridden.get(&instance.metadata_id());
                 AddressInstance {

@@ -111,7 +111,15 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
           )}
         </Async>
       </Card>
-      {change && <ChangeAll ip={ip} change={change} instances={instances} onClose={() => setChange(undefined)} />}
+      {change && (
+        <ChangeAll
+          ip={ip}
+          change={change}
+          instances={instances}
+          missingMembers={query.data?.missingMembers}
+          onClose={() => setChange(undefined)}
+        />
+      )}
     </Page>
   );
 }

@@ -4,7 +4,7 @@ import { call, type Schemas } from '../../../api/client';
 import { useNamespaceName } from '../../../api/namespaces';
 import { Dialog } from '../../../ui/Dialog';
 import { errorText } from '../../../ui/ErrorState';
-import { Notice } from '../../../ui/Notice';
+import { Notice, Unanswered } from '../../../ui/Notice';
 import { CopiedNotice } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
 import { t } from './text';
@@ -35,10 +35,11 @@ interface Props {
   ip: string;
   change: Change;
   instances: Located[];
+  missingMembers: Schemas['AddressInstances']['missingMembers'];
   onClose: () => void;
 }
 
-export function ChangeAll({ ip, change, instances, onClose }: Props): JSX.Element {
+export function ChangeAll({ ip, change, instances, missingMembers, onClose }: Props): JSX.Element {
   // The list behind the dialog changes while it works.
   const [chosen, setChosen] = useState(needing(change, instances));
   const [done, setDone] = useState(0);
@@ -68,6 +69,7 @@ export function ChangeAll({ ip, change, instances, onClose }: Props): JSX.Elemen
     <Dialog title={t.title[change](ip)} confirm={confirm} danger={takesLast} onSubmit={submit} onClose={onClose}>
       <p>{t.effect[change]}</p>
       <CopiedNotice instances={chosen.map(({ instance }) => instance)} />
+      {change === 'disable' && <Unanswered members={missingMembers} />}
       {takesLast && <Notice tone="warning">{t.lastInstance([...new Set(last.map(name))].join(', '))}</Notice>}
       {done > 0 && <progress aria-label={confirm} value={done} max={chosen.length} />}
     </Dialog>
