@@ -105,7 +105,8 @@ impl DrainArgs {
         }
         Err(Failure::failed(format!(
             "nothing was disabled, because these services would have no healthy instance left: {}. Start \
-             others, or pass --force",
+             others, or pass --force. An instance does not count if its weight is 0 or its client is gone, \
+             which `muster explain instance` shows as retained",
             escape::line(&Vec::from_iter(services).join(", "))
         )))
     }
