@@ -108,7 +108,8 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
     // Longer than the deadline, so that no refusal is due to an expiry.
     let mut cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "120s"));
     wait_all_up(&cluster);
-    let (survivor, service) = (connect(cluster.node(2)), name("orders"));
+    let survivor = connect(cluster.node(2));
+    let service = name("orders");
     register(&survivor, &service, 6, "survivor");
 
     // The client leaves two members in turn. Each knows only of the end of its own connection.

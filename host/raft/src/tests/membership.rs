@@ -136,7 +136,8 @@ async fn member_that_just_stopped_does_not_count_towards_the_remaining_quorum() 
 
 #[tokio::test]
 async fn replacement_is_ready_only_when_another_member_may_stop() {
-    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let network = MemoryNetwork::default();
+    let directory = tempfile::tempdir().unwrap();
     let [first, _second, third] = start_group(&network, directory.path()).await;
     third.stop(&network).await;
     let fourth = Member::start(&network, directory.path(), 4).await;
