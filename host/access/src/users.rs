@@ -21,11 +21,11 @@ use muster_core::access::{
     Provider, RedactedString, User,
 };
 use muster_core::audit::AuditActor;
+use muster_core::persist::Command;
 use muster_core::persist::outcome::{
     AssignRoleOutcome, CommandOutcome, CreateAdminOutcome, CreateOutcome, DeleteUserOutcome,
     UnassignRoleOutcome, UpdateOutcome,
 };
-use muster_core::persist::{Command, MAX_COMMAND_LEVEL};
 use muster_raft::{AuditContext, JoinState, ProposeError, Store};
 use std::collections::BTreeSet;
 use std::io;
@@ -476,8 +476,6 @@ impl AccessControl {
         let name = validate_name(&name, "name")?;
         permissions.iter().try_for_each(Permission::check_grantable)?;
         let (text, digest) = files::generate_api_key();
-        // A member of the previous release would drop it, and all members need the same rows.
-        let creator = creator.filter(|_| self.0.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok());
         let key = ApiKey { digest, permissions, expires_at, creator, created: self.0.clock.date() };
         match self.propose(AccessCommand::CreateKey { name: name.clone(), key }).await? {
             CreateOutcome::Exists => Err(AccessError::Rejected(format!("API key {name} already exists"))),

@@ -10,7 +10,7 @@ use muster_core::config::{
     ConfigEdit, ConfigKey, ConfigOp, EditTerms, ProposalDecision, ProposalOutcome, ProposedChange,
 };
 use muster_core::persist::outcome::EditOutcome;
-use muster_core::persist::{ChangeCommand, MAX_COMMAND_LEVEL, Row, RowKey};
+use muster_core::persist::{ChangeCommand, Row, RowKey};
 
 impl ConfigService {
     /// Stores a change as a proposal of the authenticated `author`, and returns its id.
@@ -31,7 +31,6 @@ impl ConfigService {
         let replaced: Vec<_> = replaces.iter().filter_map(|id| self.index.proposals().get(id)).collect();
         let replaces = replaced.iter().map(|old| old.id.clone()).collect();
         let author_names = author.principal.other_names();
-        let keeps_bases = self.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok();
         let command = ChangeCommand::Propose {
             id: id.clone(),
             author_names,
@@ -39,7 +38,7 @@ impl ConfigService {
             bytes,
             replaces,
             forget,
-            keeps_bases,
+            keeps_bases: true,
         };
         check_outcome(self.execute_change(command).await?, false)?;
         for old in replaced.iter().filter_map(|old| self.index.proposals().get(&old.id)) {

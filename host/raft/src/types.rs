@@ -118,7 +118,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["ReplaceCheck", "BindCheck"];
+const NEWEST_COMMANDS: &[&str] = &[];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -177,9 +177,10 @@ mod tests {
     use super::*;
     use muster_core::Millis;
     use muster_core::audit::{AuditActor, AuditEntry};
+    use muster_core::check_binding::BindingScope;
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
-    use muster_core::persist::{AuditedCommand, ChangeCommand};
+    use muster_core::persist::AuditedCommand;
 
     fn entry() -> AuditEntry {
         AuditEntry {
@@ -215,7 +216,8 @@ mod tests {
 
     #[test]
     fn commands_of_the_previous_release_need_no_upgraded_cluster() {
-        for command in [register(1.0), Command::ConfigChange(Box::new(ChangeCommand::Apply(Vec::new())))] {
+        let scope = Box::new(BindingScope::of_namespace("dev"));
+        for command in [register(1.0), Command::BindCheck { scope, check: None, evict: None }] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");

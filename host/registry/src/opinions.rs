@@ -35,7 +35,7 @@ pub struct SecondOpinionRequest {
     target: Arc<Target>,
     checker: CheckerSettings,
     timeout: Millis,
-    /// The state that the failing probe started from. Releases before 0.6.0 neither send nor read it.
+    /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
 }

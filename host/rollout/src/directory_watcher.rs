@@ -133,11 +133,6 @@ impl DirectoryWatcher {
         }
     }
 
-    /// Treats a file as new, so that it is read again.
-    pub(crate) fn forget(&mut self, path: &Path) {
-        self.files.remove(path);
-    }
-
     /// Returns the first file that contains this version.
     pub(crate) fn find(&self, version: &PluginDigests) -> Option<PathBuf> {
         let has_version =

@@ -63,17 +63,6 @@ pub enum RolloutError {
         /// The cause.
         source: TrustError,
     },
-    /// Another member may be unable to load the version.
-    #[error(
-        "{name}: {feature} needs release 0.6.0 on all members; a member is older, or has not been reached \
-         yet; upgrade all members first"
-    )]
-    OlderMember {
-        /// Plugin name.
-        name: String,
-        /// The import or the key of the manifest.
-        feature: String,
-    },
     /// The previous version cannot be loaded.
     #[error(
         "{name}: the previous version cannot be loaded: {reason}. To go back, install its files again, \
@@ -128,7 +117,6 @@ impl From<RolloutError> for ApiError {
             | RolloutError::PreviousRejectsSettings { .. }
             | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }
-            | RolloutError::OlderMember { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
             RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
             RolloutError::Store(_) => Self::internal(&error),

@@ -7,10 +7,6 @@ use muster_wasm::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
-/// The interfaces that release 0.5.0 lacks. It runs a component of `muster:plugin@0.1.7` that imports none.
-const NEW_INTERFACES: [&str; 4] =
-    ["muster:plugin/ports@", "muster:plugin/state@", "muster:plugin/usage@", "muster:plugin/validation@"];
-
 /// A component with its manifest and signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginPackage {
@@ -38,20 +34,6 @@ impl PluginPackage {
         let files = trust::Package::read(path)?;
         let load_error = |source| PluginsError::Load { path: path.with_extension("toml"), source };
         Self::new(path.to_owned(), files).map_err(load_error)
-    }
-
-    /// Names a part of the package that the previous release cannot load.
-    pub(crate) fn new_feature(&self) -> Option<String> {
-        let PluginComponent { wasm, manifest, .. } = &self.component;
-        if manifest.grants.ports.is_some() {
-            return Some("grants.ports".to_owned());
-        }
-        if manifest.limits.body.is_some() {
-            return Some("limits.body".to_owned());
-        }
-        // An invalid component is reported when it is verified.
-        let imports = muster_wasm::inspect(wasm).ok()?.imports;
-        imports.into_iter().find(|import| NEW_INTERFACES.iter().any(|new| import.starts_with(new)))
     }
 
     /// Returns the digests that identify this version.

@@ -1,7 +1,7 @@
 //! Why durable writes fail through a member.
 //!
-//! Members of release 0.5.0 report the reason only as text, and classify the reasons of newer members by
-//! their first words. Those words are therefore part of the protocol.
+//! Members report the reason only as text, and classify each other's reasons by their first words. Those
+//! words are therefore part of the protocol.
 
 /// The start of every reason for [`WriteFailureCause::DiskFull`].
 pub const NO_ROOM: &str = "no room";

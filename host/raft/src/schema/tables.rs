@@ -222,7 +222,7 @@ pub(crate) fn instances() -> Range<Vec<u8>> {
 
 /// Returns the keys that the previous release does not know.
 pub(crate) fn newest_keys() -> RangeFrom<Vec<u8>> {
-    vec![IMPORT_MARK + 1]..
+    vec![CHECK_BINDING + 1]..
 }
 
 /// Returns the key range of a service's instances.

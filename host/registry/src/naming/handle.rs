@@ -12,7 +12,7 @@ use muster_core::naming::{
     RegisterError, Subscription, TargetId,
 };
 use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
-use muster_core::persist::{Command, HealthTransition, MAX_COMMAND_LEVEL, MetadataEdit};
+use muster_core::persist::{Command, HealthTransition, MetadataEdit};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -466,12 +466,7 @@ impl NamingHandle {
             Ok(naming.admit_checker(&key, &name, &new)?)
         };
         self.step(check).await??;
-        if self.all_members_support(MAX_COMMAND_LEVEL) {
-            return self
-                .propose(Command::ReplaceCheck { service, ephemeral, cluster, settings: Some(settings) })
-                .await;
-        }
-        self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
+        self.propose(Command::ReplaceCheck { service, ephemeral, cluster, settings: Some(settings) }).await
     }
 
     /// Excludes other changes of check bindings through this member.
@@ -486,12 +481,7 @@ impl NamingHandle {
 
     /// Removes the settings of a service cluster.
     pub async fn remove_cluster(&self, service: ServiceKey, cluster: String) -> Result<(), WriteError> {
-        if self.all_members_support(MAX_COMMAND_LEVEL) {
-            return self
-                .propose(Command::ReplaceCheck { service, ephemeral: false, cluster, settings: None })
-                .await;
-        }
-        self.propose(Command::RemoveCluster { service, cluster }).await
+        self.propose(Command::ReplaceCheck { service, ephemeral: false, cluster, settings: None }).await
     }
 
     /// Replaces an instance's overlay, except for the results of its health check.

@@ -8,7 +8,6 @@ use crate::plugins::PluginIdentity;
 use crate::task::RolloutTask;
 use crate::task::cluster::RolloutProposal;
 use crate::{RolloutError, RolloutRequest};
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_core::rollout::{PluginDigests, PluginOp, Review, RollbackReason, RolloutStage};
 
 impl RolloutTask {
@@ -84,10 +83,6 @@ impl RolloutTask {
         if is_active { Err(RolloutError::AlreadyActive { name: name() }) } else { Ok(()) }
     }
 
-    pub(super) fn may_have_older_member(&self) -> bool {
-        self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_err()
-    }
-
     async fn store(&mut self, package: &PluginPackage) -> Result<PluginDigests, RolloutError> {
         let store = self.store.clone();
         let storing = package.clone();
@@ -103,11 +98,6 @@ impl RolloutTask {
         approved: Option<String>,
     ) -> Result<PluginOp, RolloutError> {
         self.check_installable(identity, &package, VersionOrigin::Installed)?;
-        if self.may_have_older_member()
-            && let Some(feature) = package.new_feature()
-        {
-            return Err(RolloutError::OlderMember { name: identity.1.clone(), feature });
-        }
         let version = self.store(&package).await?;
         self.store.entry(identity, VersionOrigin::Installed).proposed = Some(version.clone());
         self.save().await;

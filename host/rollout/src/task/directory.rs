@@ -16,9 +16,6 @@ impl RolloutTask {
     /// Scans the plugin directory for changes.
     pub(super) async fn scan_directory(&mut self) {
         let Some(mut watcher) = self.watcher.take() else { return };
-        if !self.postponed_files.is_empty() && !self.may_have_older_member() {
-            std::mem::take(&mut self.postponed_files).iter().for_each(|path| watcher.forget(path));
-        }
         let scanned = tokio::task::spawn_blocking(move || (watcher.scan(), watcher)).await;
         // The scan should not panic. If it does, the directory is no longer watched.
         let Ok((found, watcher)) = scanned else { return };
@@ -129,11 +126,6 @@ impl RolloutTask {
         match installed {
             Ok(()) => tracing::info!(file = origin, "found new version in plugins.directory"),
             Err(RolloutError::AlreadyActive { .. }) => {}
-            Err(error @ RolloutError::OlderMember { .. }) => {
-                self.skip_file(&path, &error);
-                self.postponed_files.insert(path);
-                return;
-            }
             // Its own message would advise to copy the file to where it is.
             Err(RolloutError::NotTrusted { source: TrustError::UnsignedInstallation, .. }) => {
                 let reason =

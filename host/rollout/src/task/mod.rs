@@ -107,7 +107,6 @@ impl RolloutHandle {
             bundled: bundled.iter().map(plugins::PluginComponent::identity).collect(),
             replace_bundled: settings.plugins.replace_bundled,
             watcher: settings.plugins.directory.as_deref().map(DirectoryWatcher::new),
-            postponed_files: BTreeSet::new(),
             plugins: BTreeMap::new(),
             pending_steps: Vec::new(),
             proposals: Vec::new(),
@@ -173,8 +172,6 @@ pub(crate) struct RolloutTask {
     bundled: BTreeSet<PluginIdentity>,
     replace_bundled: bool,
     watcher: Option<DirectoryWatcher>,
-    /// Files of the directory that wait until all members can load them.
-    postponed_files: BTreeSet<PathBuf>,
     pub(crate) plugins: BTreeMap<PluginIdentity, PluginRollouts>,
     pending_steps: Vec<PendingStep>,
     /// Proposals that have not been submitted yet.

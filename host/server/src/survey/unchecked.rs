@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Requests a member's [`UncheckedReport`]. Releases before 0.6.0 do not answer it.
+/// Requests a member's [`UncheckedReport`].
 const UNCHECKED: RequestKind = RequestKind { name: "unchecked" };
 /// Shorter than the time within which hooks take two members' events for the same one.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);

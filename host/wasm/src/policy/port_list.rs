@@ -24,10 +24,6 @@ impl PortList {
     pub(crate) fn contains(&self, port: u16) -> bool {
         self.0.iter().any(|range| range.contains(&port))
     }
-
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
 }
 
 fn parse_range(entry: &str) -> Option<RangeInclusive<u16>> {

@@ -16,9 +16,6 @@ use std::sync::Arc;
 /// Value that a guest sees instead of a secret.
 const SECRET_PLACEHOLDER: &str = "secret";
 
-/// The first release in which a check can reach other ports.
-const PORTS_RELEASE: &str = "0.6.0";
-
 /// Validates against the schema first. Only conforming settings are passed to the plugin.
 pub(crate) async fn validate(
     host: &HostInner,
@@ -27,7 +24,7 @@ pub(crate) async fn validate(
     change: SettingsChange,
 ) -> Result<Vec<SettingError>, PluginError> {
     let mut problems = plugin.descriptor.validate(settings);
-    problems.extend(validate_ports(&plugin, settings, &change));
+    problems.extend(validate_ports(&plugin, settings));
     if !problems.is_empty() {
         return Ok(problems);
     }
@@ -39,22 +36,10 @@ pub(crate) async fn validate(
     host.run(&name, async move { call_validate(&plugin, &settings, change).await }).await?
 }
 
-fn validate_ports(
-    plugin: &LoadedPlugin,
-    settings: &Settings,
-    change: &SettingsChange,
-) -> Option<SettingError> {
+fn validate_ports(plugin: &LoadedPlugin, settings: &Settings) -> Option<SettingError> {
     let key = plugin.manifest.grants.ports.as_ref()?;
-    let is_too_early = change.is_new(key) && change.has_member_before(PORTS_RELEASE);
-    let message = match PortList::parse(settings.get(key)?) {
-        Err(error) => error.to_string(),
-        Ok(ports) if is_too_early && !ports.is_empty() => format!(
-            "this setting needs release {PORTS_RELEASE} on all members; a member is older, or has not been \
-             reached yet; upgrade all members first"
-        ),
-        Ok(_) => return None,
-    };
-    Some(SettingError { key: key.clone(), message })
+    let error = PortList::parse(settings.get(key)?).err()?;
+    Some(SettingError { key: key.clone(), message: error.to_string() })
 }
 
 async fn call_validate(

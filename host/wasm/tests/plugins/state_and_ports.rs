@@ -87,9 +87,8 @@ async fn new_rules_apply_only_to_new_values() {
         ("what", "date", None, None),
         ("what", "date", Some("0.10.0"), None),
         ("what", "date", Some("0.5.0"), Some("the date needs release 0.6.0 on all members")),
-        ("ports", "81", None, None),
-        ("ports", "", Some("0.5.0"), None),
-        ("ports", "81", Some("0.5.0"), Some("this setting needs release 0.6.0 on all members")),
+        ("what", "date", Some("0.6.0"), None),
+        ("ports", "81", Some("0.6.0"), None),
     ] {
         let settings = Settings::from([(key.into(), value.into())]);
         let problems = async |stored| {

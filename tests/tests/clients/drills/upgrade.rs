@@ -89,18 +89,16 @@ fn rolling_upgrade_from_the_previous_release() {
                 wait_all_up(cluster);
                 load.wait_converged(cluster);
                 assert_no_alarm(cluster);
-                // An old member could not run this check.
+                // The newest features of the previous release work beside its members.
                 let checker = muster_tests::encode(r#"{"type":"SCRIPT","script":"now() > 0"}"#);
                 let validate =
                     format!("/nacos/v3/admin/muster/check/validate?serviceName=s&healthChecker={checker}");
-                cluster
-                    .node(0)
-                    .post(validate)
-                    .has(if node < 2 { 400 } else { 200 }, if node < 2 { "upgrade all" } else { "stored" });
-                let binding = serde_json::json!({"scope": {"namespace": "bound"}, "check": {"healthChecker": {"type": "TCP"}}});
+                cluster.node(0).post(validate).has(200, "stored");
+                let scope = serde_json::json!({"namespace": format!("bound-{node}")});
+                let binding =
+                    serde_json::json!({"scope": scope, "check": {"healthChecker": {"type": "TCP"}}});
                 let bind = Request::new("POST", "/nacos/v3/admin/muster/check/bindings/bind").json(&binding);
-                let (status, text) = if node < 2 { (400, "on all members") } else { (200, "TCP") };
-                cluster.node(0).send(&bind).has(status, text);
+                cluster.node(0).send(&bind).has(200, "TCP");
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);
                 wait_history_len(cluster, PUBLISHES * (node + 2));
             }

@@ -31,7 +31,7 @@ pub enum ChangeCommand {
         /// The rows of ended proposals to remove, which keeps them bounded.
         forget: Vec<RowKey>,
         /// Whether to store the bases of the edits.
-        /// Release 0.5.0 would not, and all members need the same rows.
+        /// Unset in entries from before all members ran release 0.6.0, which must apply as they did.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keeps_bases: bool,
     },

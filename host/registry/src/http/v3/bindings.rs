@@ -17,7 +17,7 @@ use muster_core::check_binding::{
 };
 use muster_core::check_timing;
 use muster_core::health::CheckRules;
-use muster_core::persist::{Command, MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
+use muster_core::persist::Command;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_protocols::http::V3;
 use muster_protocols::route;
@@ -68,12 +68,6 @@ async fn begin(call: &Call<'_>, scope: &BindingScope) -> Result<Option<StoredBin
     scope.validate().map_err(|error| ApiError::illegal(error.to_string()))?;
     call.authorize_action(Action::Write, resource(scope))?;
     call.app.naming.read_barrier().await?;
-    if !call.app.naming.all_members_support(MAX_COMMAND_LEVEL) {
-        return Err(ApiError::illegal(format!(
-            "check bindings need a release after {PREVIOUS_RELEASE} on all members; upgrade or start the \
-             others, and see `muster status`"
-        )));
-    }
     Ok(call.app.published().check_rules().binding(scope).cloned())
 }
 
