@@ -171,7 +171,7 @@ impl AccountIndex {
         }
         let mut affected = role.users.clone();
         let mut roles = self.roles.write();
-        let before = if role.users.is_empty() { roles.remove(&name) } else { roles.insert(name, role) };
+        let before = if role.is_empty() { roles.remove(&name) } else { roles.insert(name, role) };
         drop(roles);
         affected.extend(before.into_iter().flat_map(|role| role.users));
         for name in affected {
@@ -307,8 +307,8 @@ impl AccountIndex {
         self.users.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect()
     }
 
-    pub(crate) fn has_role(&self, name: &str) -> bool {
-        self.roles.read().contains_key(name)
+    pub(crate) fn is_role_assigned(&self, name: &str) -> bool {
+        self.roles.read().get(name).is_some_and(|role| !role.users.is_empty())
     }
 
     pub(crate) fn role(&self, name: &str) -> Option<Role> {

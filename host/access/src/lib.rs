@@ -22,6 +22,7 @@ mod nacos_tokens;
 mod passwords;
 pub mod providers;
 mod renewals;
+mod role_changes;
 mod sessions;
 mod subject;
 mod throttle;
@@ -118,7 +119,7 @@ impl AccessControl {
 
     /// Returns whether a user or a provider's group has the role `name`.
     pub fn is_role_assigned(&self, name: &str) -> bool {
-        self.0.accounts.has_role(name)
+        self.0.accounts.is_role_assigned(name)
     }
 
     /// Returns whether the user or API key `name` no longer exists. That is not known of a provider's users.

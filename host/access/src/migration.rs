@@ -103,9 +103,13 @@ impl AccessControl {
         match item {
             _ if dry_run => {}
             AccessItem::User(..) | AccessItem::CompareRole(..) => {}
-            AccessItem::DeleteUser(name) => self.delete_user(name).await?,
+            AccessItem::DeleteUser(name) => {
+                self.delete_user(name).await?;
+            }
             AccessItem::Role(user, role) => self.assign_role(role, user).await?,
-            AccessItem::DeleteRole(user, role) => self.unassign_role(role, Some(user)).await?,
+            AccessItem::DeleteRole(user, role) => {
+                self.unassign_role(role, Some(user)).await?;
+            }
             AccessItem::Permission(role, resource, action)
             | AccessItem::DeletePermission(role, resource, action) => {
                 self.set_permission(role, Permission::new(resource, action)?, !is_delete).await?;
@@ -125,10 +129,13 @@ impl AccessControl {
             .iter()
             .filter_map(|(resource, action)| Permission::new(resource, action).ok())
             .collect();
-        let status = if role.permissions.is_subset(&permissions) {
-            ImportStatus::Unchanged
-        } else {
+        let status = if !role.permissions.is_subset(&permissions) {
             ImportStatus::Conflicting
+        } else if role.users.is_empty() {
+            // Merging gives nobody a permission that the source does not give.
+            ImportStatus::New
+        } else {
+            ImportStatus::Unchanged
         };
         status.because(if role.users.is_subset(users) { "" } else { OTHER_HOLDERS })
     }

@@ -6,6 +6,7 @@ use super::monitor::LoginMonitor;
 use super::nacos_tokens::changed_password_epoch;
 use super::passwords::PasswordError;
 use super::renewals::{Renewal, Renewals, identity_epoch};
+use super::role_changes::LostRoles;
 use super::subject::Subject;
 use super::unwritten_logins::UnwrittenLogins;
 use super::{
@@ -386,12 +387,13 @@ impl AccessControl {
     ///
     /// # Errors
     /// Fails for an administrator; see also [`AccessError`].
-    pub async fn delete_user(&self, name: &str) -> Result<(), AccessError> {
-        match self.propose(AccessCommand::DeleteUser { name: name.to_owned() }).await? {
+    pub async fn delete_user(&self, name: &str) -> Result<LostRoles, AccessError> {
+        let (outcome, lost) = self.change_roles(AccessCommand::DeleteUser { name: name.to_owned() }).await?;
+        match outcome {
             DeleteUserOutcome::Forbidden => {
                 Err(AccessError::Rejected(format!("cannot delete admin: {name}")))
             }
-            DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(()),
+            DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(lost),
         }
     }
 
@@ -423,19 +425,18 @@ impl AccessControl {
         }
     }
 
-    /// Unassigns a role from one user, or from all users. Succeeds if it was not assigned.
+    /// Unassigns a role from one user, or else deletes the role. Succeeds if it was not assigned.
     ///
     /// # Errors
     /// Fails if no administrator would remain; see also [`AccessError`].
-    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
-        match self
-            .propose(AccessCommand::UnassignRole { role: role.to_owned(), user: user.map(str::to_owned) })
-            .await?
-        {
+    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<LostRoles, AccessError> {
+        let command = AccessCommand::UnassignRole { role: role.to_owned(), user: user.map(str::to_owned) };
+        let (outcome, lost) = self.change_roles(command).await?;
+        match outcome {
             UnassignRoleOutcome::Forbidden => Err(AccessError::Rejected(
                 "cannot demote the last administrator: promote another user first".into(),
             )),
-            UnassignRoleOutcome::Done => Ok(()),
+            UnassignRoleOutcome::Done => Ok(lost),
         }
     }
 
@@ -451,7 +452,7 @@ impl AccessControl {
     ) -> Result<(), AccessError> {
         let role = role.to_owned();
         if !grant {
-            return match self.propose(AccessCommand::Revoke { role, permission }).await? {
+            return match self.change_roles(AccessCommand::Revoke { role, permission }).await?.0 {
                 UpdateOutcome::Done | UpdateOutcome::Missing => Ok(()),
             };
         }
@@ -461,7 +462,7 @@ impl AccessControl {
         if permission.global_kind() == Some(muster_core::access::ResourceKind::Migration) {
             return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
         }
-        match self.propose(AccessCommand::Grant { role: role.clone(), permission }).await? {
+        match self.change_roles(AccessCommand::Grant { role: role.clone(), permission }).await?.0 {
             UpdateOutcome::Missing => Err(AccessError::Rejected(format!("role {role} not found!"))),
             UpdateOutcome::Done => Ok(()),
         }

@@ -1,12 +1,12 @@
 //! Keeps a role of the source apart from a role of Muster that has the same name.
 //!
 //! Merging them would give the holders of each the permissions of the other. Muster does not store where a
-//! role came from. It counts as the source's if the two have a holder in common, and Muster has granted it
-//! nothing of its own.
+//! role came from. It counts as the source's if Muster has granted it nothing of its own, and either nobody
+//! holds it on Muster or the two have a holder in common.
 
 use super::entry::{Entry, EntryId, Item};
 use super::target::{Batcher, Mode, Sent};
-use muster_api::import_items::{AccessItem, OTHER_HOLDERS};
+use muster_api::import_items::AccessItem;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_core::access::ADMINISTRATOR;
@@ -22,13 +22,11 @@ struct SourceRole {
 
 /// Turns the new assignments and permissions of Muster's own roles into conflicts.
 /// `compared` has all accounts of the source, and `bases` those that both sides have had.
-///
-/// Returns the roles that have holders on Muster which did not come from the source.
 pub(super) async fn mark_conflicts(
     server: &NodeClient,
     compared: &mut [Sent],
     bases: &BTreeSet<EntryId>,
-) -> Result<BTreeSet<String>, Failure> {
+) -> Result<(), Failure> {
     let roles = compare(server, compared.iter().map(|(entry, _)| &entry.id).chain(bases)).await?;
     let common: BTreeSet<_> = compared
         .iter()
@@ -40,7 +38,6 @@ pub(super) async fn mark_conflicts(
     let related: BTreeSet<_> =
         common.iter().copied().filter(has_common_holder).chain(bases).filter_map(EntryId::role).collect();
     let mut own = BTreeSet::new();
-    let mut held_by_others = BTreeSet::new();
     for (entry, result) in &roles {
         let Some(role) = entry.id.role() else { continue };
         let is_own = match result.status {
@@ -51,14 +48,13 @@ pub(super) async fn mark_conflicts(
             _ => true,
         };
         own.extend(is_own.then_some(role));
-        held_by_others.extend((result.code == OTHER_HOLDERS).then(|| role.to_owned()));
     }
     for (entry, result) in compared {
         if result.status == ImportStatus::New && entry.id.role().is_some_and(|role| own.contains(role)) {
             *result = ImportStatus::Conflicting.because("own-role");
         }
     }
-    Ok(held_by_others)
+    Ok(())
 }
 
 /// Compares each role that `ids` name as a whole.

@@ -487,6 +487,33 @@ fn an_imported_role_follows_nacos_although_a_group_holds_it() {
 }
 
 #[test]
+fn a_role_without_users_follows_nacos_unless_it_has_permissions_of_its_own() {
+    let nacos = mock(0);
+    let node = Node::start();
+    let source = mock_source(&node, &nacos);
+    role(&node, "assign developers oidc-group:staff");
+    role(&node, "grant developers first:*:* rw");
+    role(&node, "grant developers own:*:* rw");
+    role(&node, "unassign developers oidc-group:staff");
+    let grants = ["first", "second"].map(|namespace| ("developers", namespace));
+    serve_accounts(&nacos, &[("dev1", "developers")], &grants);
+    let plan = import_json(&node, 1, &format!("{source} --apply"));
+    assert_eq!(count(&plan, "role", "conflicting"), 1, "{plan}");
+
+    role(&node, "revoke developers own:*:* rw");
+    let _link = link(&node, &format!("{source} --follow --two-way --interval 100ms"));
+    wait_for_roles(&node, "dev1", true);
+    serve_accounts(&nacos, &[], &grants);
+    wait_for_roles(&node, "dev1", false);
+    assert!(role(&node, "list").contains("second:*:*"));
+    serve_accounts(&nacos, &[], &grants[..1]);
+    wait_for_roles(&node, "second:*:*", false);
+    serve_accounts(&nacos, &[("dev2", "developers")], &grants[..1]);
+    wait_for_roles(&node, "dev2", true);
+    assert!(role(&node, "list").contains("first:*:*"));
+}
+
+#[test]
 fn the_end_sees_what_changed_in_nacos_just_before() {
     let (nacos, node) = (mock(0), Node::start());
     serve_accounts(&nacos, &[("dev1", "developers")], &[]);

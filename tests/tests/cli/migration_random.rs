@@ -58,7 +58,7 @@ struct World {
     providers: [Provider; COUNT],
     instances: [Item; COUNT],
     users: [Item; COUNT],
-    /// Whether a user has ever lost its permission on Muster. Nothing in Nacos brings that back.
+    /// Whether a user's permission was ever revoked on Muster. Nothing in Nacos brings that back.
     is_revoked: [bool; COUNT],
     content: u64,
 }
@@ -210,7 +210,7 @@ impl World {
             _ => return,
         };
         self.send(Side::Muster, "DELETE", &target).has(200, "ok");
-        self.is_revoked[index] = true;
+        self.is_revoked[index] |= self.users[index] == Item::ChangedOnMuster;
     }
 
     /// Gives Nacos its users. Like a real one, it keeps the roles and permissions of removed users.

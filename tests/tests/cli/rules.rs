@@ -124,6 +124,8 @@ fn approval_and_syntax_rules_are_reloaded_and_a_missing_role_is_reported() {
     muster(&admin, 0, "status", warning);
     author_and_approver(&admin);
     assert!(!muster(&admin, 0, "status", "healthy").contains(warning));
+    muster(&admin, 0, "access role unassign role-of-bob bob", "Removed");
+    muster(&admin, 0, "status", warning);
 
     reload(&mut node, settings());
     assert_eq!(["G", "H"].map(|group| publish(&node, group)), [200, 200]);

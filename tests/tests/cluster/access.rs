@@ -1,9 +1,9 @@
 //! Users and permissions are replicated to all members.
 
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::login::{UserSession, bootstrap_admin, cli};
 use muster_tests::node::binary;
-use muster_tests::observe::{SHORT_TIMEOUT, wait_for_leader};
+use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::process::Process;
 use muster_tests::{Cluster, Grpc, Node, Request, eventually, wait::ensure};
 use serde_json::{Value, json};
@@ -160,4 +160,52 @@ fn one_command_closes_the_connections_of_a_removed_user() {
     wait_for_logins(&admin, json!([["lee", null]]));
     wait_for_logins(&lee, json!([[null, null]]));
     assert!(!of_lee.is_closed());
+}
+
+#[test]
+#[ignore = "needs the last release, which `tests/run upgrade` builds"]
+fn a_role_is_lost_with_a_warning_until_all_members_are_upgraded() {
+    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+    let release = std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade");
+    let mut cluster = Cluster::start_with(3, |config| config.with_program(Some((&release).into())));
+    // The leader comes last, so that one of the older release gets the new command.
+    let leader = wait_for_leader(&cluster, 3);
+    for step in 1..=3 {
+        let upgraded = (leader + step) % 3;
+        cluster.upgrade(upgraded);
+        cluster.wait_all_ready();
+        wait_for_leader(&cluster, 3);
+        wait_all_up(&cluster);
+        assert_roles_outlive_users(&cluster, upgraded, step == 3);
+    }
+}
+
+/// Takes the last user from roles through `member`. They must be kept on all members, or be reported as lost.
+pub(super) fn assert_roles_outlive_users(cluster: &Cluster, member: usize, is_kept: bool) {
+    let node = cluster.node(member);
+    let access = |line: &str| {
+        let arguments: Vec<_> = ["access"].into_iter().chain(line.split(' ')).collect();
+        let (status, output) = Process::start(&mut cli(node, &arguments), None).finish(ELECTION_TIMEOUT);
+        assert!(status.success(), "{line}: {output}");
+        output
+    };
+    let wait_all_list = |count: usize| {
+        for node in cluster.all() {
+            eventually(SHORT_TIMEOUT, || {
+                let page = node.get("/nacos/v3/auth/permission/list?role=dev").data();
+                ensure(page["totalCount"] == count, || page.to_string())
+            });
+        }
+    };
+    for removal in ["role unassign dev", "user remove"] {
+        access("role assign dev oidc-group:first");
+        access("role assign dev oidc-group:last");
+        access("role grant dev vacant:*:* rw");
+        assert!(!access(&format!("{removal} oidc-group:first")).contains("were deleted"));
+        wait_all_list(1);
+        let output = access(&format!("{removal} oidc-group:last"));
+        assert_eq!(output.contains("were deleted"), !is_kept, "{output}");
+        wait_all_list(is_kept.into());
+    }
+    eventually(SHORT_TIMEOUT, || ensure(is_kept || node.log().contains("vacant:*:* rw"), || node.log()));
 }

@@ -207,6 +207,33 @@ fn a030_a031_a032_a033_a034_a036_a039_invalid_changes_are_rejected_with_a_reason
 }
 
 #[test]
+fn a_role_keeps_its_permissions_until_it_is_deleted() {
+    let admin = UserSession::admin(node());
+    let delete = |target: &str| admin.send("DELETE", &format!("/nacos/v1/auth/{target}")).json();
+    let may_read = |user: &UserSession<'_>| user.send("GET", &format!("{CONFIG}&tenant=kept")).status != 403;
+    let listed = |user: &UserSession<'_>, kind: &str| {
+        user.data(&format!("/nacos/v3/auth/{kind}/list?role=role-of-terra"))["totalCount"].clone()
+    };
+    admin.create_user("terra", &[("kept:*:*", "r")]);
+    // The Terraform provider changes a password in this way.
+    delete("users?username=terra");
+    let user = admin.create_user("terra", &[]);
+    assert!(may_read(&user));
+
+    delete("roles?role=role-of-terra&username=terra");
+    assert!(!may_read(&user));
+    assert_eq!([listed(&admin, "role"), listed(&admin, "permission")], [0, 1]);
+    let team_lead = admin.create_user("terra-lead", &[("users/terra*", "r")]);
+    assert_eq!(listed(&team_lead, "permission"), 0);
+    admin.grant("role-of-terra", "terra", &[]);
+    assert!(may_read(&user));
+
+    delete("roles?role=role-of-terra");
+    admin.grant("role-of-terra", "terra", &[]);
+    assert!(!may_read(&user));
+}
+
+#[test]
 fn a037_a038_admin_bootstrap_needs_the_token_file_and_works_once() {
     let node = Node::start();
     let state = |node: &Node| node.get("/nacos/v1/console/server/state").json()["auth_admin_request"].clone();

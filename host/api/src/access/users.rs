@@ -36,6 +36,8 @@ types! {
     pub struct SetPassword { pub username: String, pub new_password: Verbatim }
 
     /// Delete a user.
+    ///
+    /// Its assignments end, and its roles keep their permissions.
     pub struct DeleteUser { pub username: String }
 
     /// Make a user an administrator.
@@ -78,6 +80,8 @@ types! {
     pub struct AssignRole { pub role: String, pub username: String }
 
     /// Remove a role from a user, or from all users.
+    ///
+    /// With `username`, the role keeps its permissions. Without it, the role is deleted with them.
     pub struct UnassignRole { pub role: String, pub username: Option<String> }
 
     /// List the roles of users.
@@ -112,6 +116,8 @@ types! {
     pub struct RevokePermission { #[serde(flatten)] pub grant: RolePermission }
 
     /// List the permissions of roles.
+    ///
+    /// Roles without users are included if the caller may read all users.
     pub struct ListPermissions { pub role: Option<String>, #[serde(flatten)] pub page: AccountPage }
 }
 

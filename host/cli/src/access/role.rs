@@ -3,15 +3,19 @@
 use super::SINGLE_PAGE;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
-use crate::{Failure, print_line};
+use crate::{Failure, print_line, warn};
+use http::HeaderMap;
 use muster_api::access::{
-    AssignRole, GrantPermission, ListPermissions, Permission, RevokePermission, RolePermission, UnassignRole,
+    AssignRole, GrantPermission, ListPermissions, ListRoles, Permission, RevokePermission, RolePermission,
+    SearchRoles, UnassignRole,
 };
+use muster_api::headers::LOST_ROLES_HEADER;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List the permissions of each role
+    /// List the permissions of each role, and the number of its users
     List {
         #[command(flatten)]
         server: NodeClient,
@@ -19,9 +23,11 @@ pub(crate) enum Command {
         output: OutputArgs,
     },
     /// Assign a role to a user, creating the role if needed
+    ///
+    /// It prints the permissions that come with the role.
     #[command(alias = "give")]
     Assign(RoleBindingArgs),
-    /// Remove a role from a user
+    /// Remove a role from a user; the role keeps its permissions
     #[command(alias = "take")]
     Unassign(RoleBindingArgs),
     /// Grant a permission to a role
@@ -32,6 +38,13 @@ pub(crate) enum Command {
     /// Revoke a permission from a role
     #[command(alias = "deny")]
     Revoke(PermissionArgs),
+    /// Remove a role with its permissions and assignments
+    Remove {
+        /// Name of the role
+        role: String,
+        #[command(flatten)]
+        server: NodeClient,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -61,12 +74,11 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let outcome = match self {
             Self::List { server, output } => return list(&server, output).await,
-            Self::Assign(RoleBindingArgs { role, user, server }) => {
-                server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
-                format!("Assigned role {role} to {user}.")
-            }
+            Self::Assign(args) => return assign(args).await,
+            Self::Remove { role, server } => return remove(&server, &role).await,
             Self::Unassign(RoleBindingArgs { role, user, server }) => {
-                server.call(&UnassignRole { role: role.clone(), username: Some(user.clone()) }).await?;
+                let request = UnassignRole { role: role.clone(), username: Some(user.clone()) };
+                warn_of_lost_roles(&server.call(&request).await?.headers);
                 format!("Removed role {role} from {user}.")
             }
             Self::Grant(args) => {
@@ -90,8 +102,52 @@ impl PermissionArgs {
     }
 }
 
+async fn assign(RoleBindingArgs { role, user, server }: RoleBindingArgs) -> Result<(), Failure> {
+    server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
+    print_line(&format!("Assigned role {role} to {user}."));
+    match server.call(&ListPermissions { role: Some(role.trim().into()), page: SINGLE_PAGE }).await {
+        Ok(listed) => {
+            for RolePermission { permission, .. } in listed.data.page_items {
+                print_line(&format!("The role grants {} {}.", permission.resource, permission.action));
+            }
+        }
+        // The caller may be allowed to write roles without reading them.
+        Err(failure) => warn(format!("cannot list the permissions of the role: {failure}")),
+    }
+    Ok(())
+}
+
+async fn remove(server: &NodeClient, role: &str) -> Result<(), Failure> {
+    // Like Nacos, the node would confirm the removal of a mistyped name.
+    let similar = server.call(&SearchRoles { role: Some(role.into()) }).await?.data;
+    if !similar.iter().any(|name| name == role) {
+        return Err(Failure::failed(format!("there is no role {role}; see `muster access role list`")));
+    }
+    server.call(&UnassignRole { role: role.into(), username: None }).await?;
+    print_line(&format!("Removed role {role} with its permissions and assignments."));
+    Ok(())
+}
+
+/// Warns if a response says that roles were deleted with their last user.
+pub(super) fn warn_of_lost_roles(response: &HeaderMap) {
+    if response.contains_key(LOST_ROLES_HEADER) {
+        warn(
+            "roles that have lost their last user were deleted, because a member may still run 0.6.0; \
+             the node's log lists their permissions",
+        );
+    }
+}
+
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
     let items = server.call(&ListPermissions { role: None, page: SINGLE_PAGE }).await?.data.page_items;
-    let row = |RolePermission { role, permission }| vec![role, permission.resource, permission.action];
-    output.table(&json!(items), &["ROLE", "RESOURCE", "ACTION"], items.into_iter().map(row))
+    let assignments = server.call(&ListRoles { role: None, username: None, page: SINGLE_PAGE }).await?.data;
+    let mut user_counts = BTreeMap::<String, usize>::new();
+    for assignment in assignments.page_items {
+        *user_counts.entry(assignment.role).or_default() += 1;
+    }
+    let row = |RolePermission { role, permission }| {
+        let users = user_counts.get(&role).unwrap_or(&0).to_string();
+        vec![role, permission.resource, permission.action, users]
+    };
+    output.table(&json!(items), &["ROLE", "RESOURCE", "ACTION", "USERS"], items.into_iter().map(row))
 }

@@ -88,7 +88,8 @@ impl UserArgs {
     }
 
     async fn change<R: Route>(&self, request: impl FnOnce(String) -> R, done: String) -> Result<(), Failure> {
-        self.server.call(&request(self.name.clone())).await?;
+        let response = self.server.call(&request(self.name.clone())).await?;
+        super::role::warn_of_lost_roles(&response.headers);
         print_line(&done);
         Ok(())
     }

@@ -58,17 +58,17 @@ pub enum AccessCommand {
         /// The time since the Unix epoch.
         at: Millis,
     },
-    /// Removes a role from one or all users. Replies [`Reply::Forbidden`](crate::persist::Reply) if no
+    /// Removes a role from a user, or deletes it. Replies [`Reply::Forbidden`](crate::persist::Reply) if no
     /// administrator with a password would remain.
     #[serde(rename = "unbind")]
     UnassignRole {
         /// The role.
         role: String,
-        /// User name, or `None` for all users.
+        /// User name, or `None` to delete the role with its permissions.
         user: Option<String>,
     },
-    /// Grants a permission to a role. Replies [`Reply::Missing`](crate::persist::Reply) if the role has no
-    /// users.
+    /// Grants a permission to a role. Replies [`Reply::Missing`](crate::persist::Reply) if there is no
+    /// such role.
     #[serde(rename = "allow")]
     Grant {
         /// The role.

@@ -86,7 +86,7 @@ impl User {
     }
 }
 
-/// A set of permissions shared by users. Exists only while it has users.
+/// A set of permissions shared by users. Exists while it has users or permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Role {
@@ -94,6 +94,13 @@ pub struct Role {
     pub users: BTreeSet<String>,
     /// Granted permissions.
     pub permissions: BTreeSet<Permission>,
+}
+
+impl Role {
+    /// Returns whether it has neither users nor permissions, which is the same as not existing.
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.permissions.is_empty()
+    }
 }
 
 /// An API key for automated clients.

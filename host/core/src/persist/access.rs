@@ -10,9 +10,19 @@ fn key(key: AccessKey) -> RowKey {
     RowKey::Access(key)
 }
 
+/// What becomes of a role that a command leaves without users.
+#[derive(Clone, Copy)]
+pub(super) enum UnassignedRole {
+    /// The rule of releases up to 0.6.0, whose log entries must apply as they did.
+    Delete,
+    /// It stays while it has permissions, as in Nacos.
+    Keep,
+}
+
 /// Buffers changes on top of the stored rows.
 struct AccessTransaction<'r, R> {
     rows: &'r R,
+    unassigned: UnassignedRole,
     changed: BTreeMap<AccessKey, Option<AccessRow>>,
 }
 
@@ -45,9 +55,15 @@ impl<R: Rows> AccessTransaction<'_, R> {
         self.changed.insert(AccessKey::User(name.to_owned()), Some(AccessRow::User(user)));
     }
 
-    /// Deletes a role without users, so that a later role of the same name does not inherit its permissions.
+    fn exists(&self, role: &Role) -> bool {
+        match self.unassigned {
+            UnassignedRole::Delete => !role.users.is_empty(),
+            UnassignedRole::Keep => !role.is_empty(),
+        }
+    }
+
     fn put_role(&mut self, name: &str, role: Role) {
-        let row = (!role.users.is_empty()).then_some(AccessRow::Role(role));
+        let row = self.exists(&role).then_some(AccessRow::Role(role));
         self.changed.insert(AccessKey::Role(name.to_owned()), row);
     }
 
@@ -146,10 +162,13 @@ impl<R: Rows> AccessTransaction<'_, R> {
                 for name in removed {
                     self.unassign_role(role, &name)?;
                 }
+                if user.is_none() && self.exists(&self.role(role)?) {
+                    self.put_role(role, Role::default());
+                }
             }
             AccessCommand::Grant { role, permission } => {
                 let mut record = self.role(role)?;
-                if record.users.is_empty() {
+                if !self.exists(&record) {
                     return Ok(Reply::Missing);
                 }
                 record.permissions.insert(permission.clone());
@@ -185,8 +204,12 @@ impl<R: Rows> AccessTransaction<'_, R> {
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.
-pub(super) fn run<R: Rows>(rows: &R, command: &AccessCommand) -> Result<(Reply, Vec<RowChange>), R::Error> {
-    let mut transaction = AccessTransaction { rows, changed: BTreeMap::new() };
+pub(super) fn run<R: Rows>(
+    rows: &R,
+    command: &AccessCommand,
+    unassigned: UnassignedRole,
+) -> Result<(Reply, Vec<RowChange>), R::Error> {
+    let mut transaction = AccessTransaction { rows, unassigned, changed: BTreeMap::new() };
     let reply = transaction.apply(command)?;
     if reply != Reply::Done {
         return Ok((reply, Vec::new()));
@@ -268,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a033_role_exists_only_while_it_has_users() {
+    fn a033_the_released_command_deletes_a_role_with_its_last_user() {
         let mut rows = MemoryRows::default();
         create(&mut rows, "dana", &[]);
         let grant = || AccessCommand::Grant {

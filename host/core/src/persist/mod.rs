@@ -407,7 +407,7 @@ pub enum Command {
         #[serde(rename = "act")]
         op: NamespaceOp,
     },
-    /// Changes a user, role or API key.
+    /// Changes a user, role or API key. A role that it leaves without users is deleted.
     Access(Box<AccessCommand>),
     /// A command with an audit log entry.
     #[serde(rename = "Recorded")]
@@ -487,6 +487,8 @@ pub enum Command {
         /// The id of a removed binding whose row makes room for this one.
         evict: Option<String>,
     },
+    /// Like [`Self::Access`], but a role that it leaves without users keeps its permissions.
+    AccessKeepingRoles(Box<AccessCommand>),
 }
 
 /// The command level of this release.
@@ -648,7 +650,8 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::Reseal(op) => reseal::run(rows, op)?,
         Command::TrimAudit(trim) => trim.changes(rows)?,
         Command::EnableHistoryAppend => history::enable_append(rows)?,
-        Command::Access(op) => return access::run(rows, op),
+        Command::Access(op) => return access::run(rows, op, access::UnassignedRole::Delete),
+        Command::AccessKeepingRoles(op) => return access::run(rows, op, access::UnassignedRole::Keep),
         Command::Audited(audited) => return audit::run(rows, audited, AuditLogKind::Changes),
         Command::AuditedHealth(audited) => return audit::run(rows, audited, AuditLogKind::Health),
     };

@@ -69,27 +69,14 @@ impl Follower<'_> {
             listed.extend(self.accept(self.read_accounts().await).await?.0);
             absent.retain(|id| !listed.contains_key(id));
         }
-        let held = |id: &EntryId| if let EntryId::Role(_, role) = id { Some(role.clone()) } else { None };
-        let assigned: BTreeSet<_> = listed.keys().filter_map(held).collect();
         let mut compared = Batcher::new(self.server, Mode::Compare).send_all(listed.into_values()).await?;
-        let held_by_others =
-            roles::mark_conflicts(self.server, &mut compared, bases.as_ref().unwrap_or(&BTreeSet::new()))
-                .await?;
-        let loses_last_holder =
-            |role: &String| is_following && !assigned.contains(role) && !held_by_others.contains(role);
+        roles::mark_conflicts(self.server, &mut compared, bases.as_ref().unwrap_or(&BTreeSet::new())).await?;
         // Without bases, whatever Muster lacks may have been removed there.
         let missing = compared.iter().filter(|(_, result)| result.status == ImportStatus::New);
         let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
         let mut found = Found { left_out, differences: Vec::new() };
         let mut equal = BTreeMap::new();
         for (entry, result) in compared {
-            // On Muster, a role loses its permissions with its last holder.
-            // They are copied anew if Nacos assigns it again, except for those that were revoked on Muster.
-            if matches!(&entry.id, EntryId::Permission(role, ..) if loses_last_holder(role))
-                && result.status == ImportStatus::Unchanged
-            {
-                bases.remove(&entry.id);
-            }
             if lacks_holder(&entry.id, &equal).is_some() {
                 continue;
             }
@@ -105,10 +92,6 @@ impl Follower<'_> {
                 bases.insert(entry.id.clone());
                 equal.insert(entry.id.clone(), Seen::new(&entry, true));
             }
-        }
-        if let Some(lease) = self.lease.filter(|_| !absent.is_empty()) {
-            // Afterwards, a successor could not tell the permissions that go with a user from revoked ones.
-            bases::store_accounts(lease, bases).await?;
         }
         for id in absent.iter().rev() {
             let mut is_gone = true;

@@ -77,7 +77,7 @@ fn removes(command: &Command) -> bool {
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
         Command::RecordItems(record) => record.holder.is_none(),
-        Command::Access(op) => matches!(
+        Command::Access(op) | Command::AccessKeepingRoles(op) => matches!(
             **op,
             AccessCommand::DeleteUser { .. }
                 | AccessCommand::DeleteKey { .. }

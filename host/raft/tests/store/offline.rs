@@ -118,8 +118,8 @@ async fn export_has_one_line_per_row() {
         "migration-base",
         "proposal",
     ];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 36 + 16);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 37 + 16);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }

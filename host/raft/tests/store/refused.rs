@@ -105,9 +105,9 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
-    put_meta(&path, "format", "7");
+    put_meta(&path, "format", "8");
     let error = assert_rejected(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 7, supported: 6, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 8, supported: 7, .. }), "{error:?}");
 }
 
 #[tokio::test]

@@ -247,6 +247,12 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             check: Some(Box::default()),
             evict: None,
         },
+        access(access::AccessCommand::AssignRole { role: "vacant".into(), user: "dana".into() }),
+        access(access::AccessCommand::Grant { role: "vacant".into(), permission: permission() }),
+        Command::AccessKeepingRoles(Box::new(access::AccessCommand::UnassignRole {
+            role: "vacant".into(),
+            user: Some("dana".into()),
+        })),
     ]
 }
 
