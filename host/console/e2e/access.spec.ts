@@ -66,6 +66,20 @@ test('a user gets a role with a permission, which the check explains, and loses 
   await expect(row(page, role)).toBeHidden();
 });
 
+test('a role without users is listed with its permissions until it is deleted', async ({ page }) => {
+  const role = unique('vacant');
+  await page.goto('#/access?tab=roles');
+  await button(page, 'Create role').click();
+  await fill(page, { Name: role });
+  await page.getByRole('dialog').getByLabel('User').selectOption('nacos');
+  await confirm(page, 'Create role');
+  await act(page, 'Grant permission');
+  await act(page, `Take ${role} from nacos`);
+  await expect(row(page, role)).toContainText('public:*:* (Read)No users');
+  await act(page, 'Delete role');
+  await expect(row(page, role)).toBeHidden();
+});
+
 test('an API key is shown once, works, and is refused after its deletion', async ({ page }) => {
   const name = unique('ci');
   await page.goto('#/access?tab=keys');

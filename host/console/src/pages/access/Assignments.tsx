@@ -1,10 +1,10 @@
 import { X } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { call } from '../../api/client';
+import { request } from '../../api/client';
 import { href } from '../../lib/router';
 import { common } from '../../ui/text';
 import { ActionButton } from './ActionButton';
-import type { Role } from './directory';
+import { type Role, warnOfLostRoles } from './directory';
 import { text } from './text';
 
 interface Props {
@@ -30,9 +30,11 @@ export function Assignments({ pairs, shows }: Props): JSX.Element {
               icon={X}
               danger
               label={text.unassign(role.name, username)}
-              onSubmit={() => call('delete', '/v3/auth/role', { role: role.name, username })}
+              onSubmit={() => request('delete', '/v3/auth/role', { role: role.name, username }).then(warnOfLostRoles)}
             >
-              <p>{role.users.length === 1 ? text.lastUserEffect : text.unassignEffect}</p>
+              <p>
+                {role.users.length === 1 && role.permissions.length === 0 ? text.lastUserEffect : text.unassignEffect}
+              </p>
             </ActionButton>
           </div>
         );

@@ -37,7 +37,7 @@ export function RolePanel({ role, users, onClose }: { role: Role; users: User[];
         danger
         onSubmit={() => call('delete', '/v3/auth/role', { role: role.name })}
       >
-        <p>{text.deleteRoleEffect(role.users.length)}</p>
+        <p>{role.users.length === 0 ? text.deleteUnassignedEffect : text.deleteRoleEffect(role.users.length)}</p>
       </ActionButton>
     </div>
   );

@@ -23,7 +23,13 @@ const COLUMNS: Column<Role>[] = [
     phone: 'below',
     cell: (role) => <span class="secondary">{permissions(role) || common.none}</span>,
   },
-  { id: 'users', title: text.users, width: 200, phone: 'right', cell: ({ users }) => users.join(', ') },
+  {
+    id: 'users',
+    title: text.users,
+    width: 200,
+    phone: 'right',
+    cell: ({ users }) => users.join(', ') || <span class="secondary">{text.unassigned}</span>,
+  },
 ];
 
 export function RolesTab(): JSX.Element {

@@ -1,7 +1,7 @@
 import { Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { isGroup } from '../../api/accounts';
-import { call } from '../../api/client';
+import { call, request } from '../../api/client';
 import { usePermission, useSession } from '../../api/session';
 import { Field, fieldText } from '../../ui/Field';
 import { Panel, PanelSection } from '../../ui/Panel';
@@ -9,7 +9,7 @@ import { Badge } from '../../ui/Status';
 import { toast } from '../../ui/Toasts';
 import { ActionButton } from './ActionButton';
 import { Assignments } from './Assignments';
-import type { Role, User } from './directory';
+import { type Role, type User, warnOfLostRoles } from './directory';
 import { PermissionList } from './PermissionList';
 import { enteredPassword, PasswordFields } from './password';
 import { text } from './text';
@@ -48,7 +48,7 @@ function UserActions({ user: { name: username, isAdministrator } }: { user: User
           subject={username}
           danger
           needs={asWriter}
-          onSubmit={() => call('delete', '/v3/auth/user', { username })}
+          onSubmit={() => request('delete', '/v3/auth/user', { username }).then(warnOfLostRoles)}
         >
           <p>{isUser ? text.deleteUserEffect : text.removeGroupEffect}</p>
         </ActionButton>

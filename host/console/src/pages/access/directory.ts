@@ -1,5 +1,6 @@
 import { type UseQueryResult, useQuery } from '@tanstack/preact-query';
 import { call, type Schemas } from '../../api/client';
+import { toast } from '../../ui/Toasts';
 import { text } from './text';
 
 export type Permission = Schemas['Permission'];
@@ -45,24 +46,35 @@ async function loadDirectory(): Promise<Directory> {
     names.map(({ username: name }) => [name, { name, isAdministrator: false, roles: [] }]),
   );
   const roles = new Map<string, Role>();
+  function roleNamed(name: string): Role {
+    const role = roles.get(name) ?? { name, users: [], permissions: [] };
+    roles.set(name, role);
+    return role;
+  }
   for (const { role: name, username } of assignments) {
     const user = users.get(username);
     if (name === ADMINISTRATOR) {
       if (user) user.isAdministrator = true;
       continue;
     }
-    const role = roles.get(name) ?? { name, users: [], permissions: [] };
-    roles.set(name, role);
+    const role = roleNamed(name);
     role.users.push(username);
     user?.roles.push(role);
   }
-  for (const { role, resource, action } of grants) roles.get(role)?.permissions.push({ resource, action });
+  // A role without users is known only by its permissions.
+  for (const { role, resource, action } of grants)
+    if (role !== ADMINISTRATOR) roleNamed(role).permissions.push({ resource, action });
   return { users: [...users.values()], roles: [...roles.values()] };
 }
 
 /** Returns the users and roles that the caller may see, joined. */
 export function useDirectory(): UseQueryResult<Directory> {
   return useQuery({ queryKey: ['directory'], queryFn: loadDirectory });
+}
+
+/** Warns if a response says that roles were deleted with their last user, which happens during an upgrade. */
+export function warnOfLostRoles({ headers }: Response): void {
+  if (headers.has('muster-lost-roles')) toast(text.lostRoles);
 }
 
 export function permissionText({ resource, action }: Permission): string {

@@ -46,8 +46,8 @@ export const text = {
   demoteEffect: tr('Only the permissions of the user’s roles remain.', '该用户将只保留其角色的权限。'),
   deleteUser: tr('Delete user', '删除用户'),
   deleteUserEffect: tr(
-    'Its logins end at once. Roles that have no other user are deleted with their permissions.',
-    '其登录将立即失效。没有其他用户的角色及其权限将一并删除。',
+    'Its logins end at once. Its roles keep their permissions.',
+    '其登录将立即失效。其角色的权限会保留。',
   ),
 
   group: tr('Group', '用户组'),
@@ -63,8 +63,8 @@ export const text = {
   ),
   removeGroup: tr('Remove group', '移除用户组'),
   removeGroupEffect: tr(
-    'Its members lose its roles at once. Roles that nobody else has are deleted with their permissions.',
-    '组内成员将立即失去该组的角色。没有其他用户的角色及其权限将一并删除。',
+    'Its members lose its roles at once. The roles keep their permissions.',
+    '组内成员将立即失去该组的角色。这些角色的权限会保留。',
   ),
 
   logins: tr('Single sign-on', '单点登录'),
@@ -81,7 +81,8 @@ export const text = {
   roleExists: tr('A role with this name exists.', '同名角色已存在。'),
   noRoles: tr('No roles yet', '还没有角色'),
   noRolesHint: tr('A role gives its users a set of permissions.', '角色为其用户授予一组权限。'),
-  firstUserHint: tr('A role exists only while a user has it.', '角色至少需要一个用户。'),
+  firstUserHint: tr('A new role needs a first user.', '新建角色时需要指定一个用户。'),
+  unassigned: tr('No users', '没有用户'),
   assign: tr('Assign role', '分配角色'),
   addUser: tr('Add user', '添加用户'),
   unassign: tr(
@@ -90,8 +91,16 @@ export const text = {
   ),
   unassignEffect: tr('The user loses its permissions at once.', '该用户将立即失去此角色的权限。'),
   lastUserEffect: tr(
-    'This is its last user, so the role and its permissions are deleted.',
-    '这是该角色的最后一个用户，角色及其权限将被删除。',
+    'The role has no other user and no permissions, so it is deleted.',
+    '该角色没有其他用户，也没有权限，因此将被删除。',
+  ),
+  lostRoles: tr(
+    'Roles left without users were deleted, because a member may still run 0.6.0.',
+    '可能仍有节点运行 0.6.0，失去最后一个用户的角色已被删除。',
+  ),
+  deleteUnassignedEffect: tr(
+    'Nobody has this role. Its permissions are deleted.',
+    '没有用户拥有此角色，其权限将被删除。',
   ),
   deleteRole: tr('Delete role', '删除角色'),
   deleteRoleEffect: tr(
