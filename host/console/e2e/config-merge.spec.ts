@@ -37,6 +37,40 @@ test('changes to separate lines conflict if they move or repeat a key', () => {
   expect(merge('l:\n- a\n- b\n', 'l:\n- A\n- b\n', 'l:\n- a\n- B\n', 'yaml')).toBe('l:\n- A\n- B\n');
 });
 
+test('an insertion that touches a removal conflicts in every format', () => {
+  const route = (id: string): string => `  - id: ${id}\n    filters:\n      - StripPrefix=1\n`;
+  for (const [kept, removed, inserted] of [
+    [`routes:\n${route('search')}`, route('old-shop'), '      - SetStatus=410\n'],
+    ['cache:\n  size: 1\n', 'legacy:\n  url: old\n', '  enabled: false\n'],
+    ['Host a\n', 'Host b\n', 'Port 2222\n'],
+  ]) {
+    const file = (middle = ''): string => `${kept}${middle}timeout: 3s\n`;
+    const longer = `${removed}${inserted}`;
+    for (const type of ['yaml', 'properties', 'text'] as const) {
+      expect(merge(file(removed), file(longer), file(), type)).toBe(
+        file(`<<<<<<< draft\n${longer}=======\n>>>>>>> published\n`),
+      );
+      expect(hasConflictMarkers(merge(file(removed), file(), file(longer), type))).toBe(true);
+    }
+  }
+});
+
+test('a line never moves to another parent, even if the edits are apart', () => {
+  for (const block of ['- id: NAME\n  order: 1\n  ', 'NAME:\n- order\n- ', '[NAME]\norder=1\n']) {
+    const file = (name: string, last: string): string => `${block.replace('NAME', name)}${last}\n`;
+    const base = file('old-shop', 'open');
+    const draft = file('old-shop', 'closed');
+    expect(hasConflictMarkers(merge(base, draft, file('search', 'open'))), block).toBe(true);
+    expect(merge(base, draft, file('search', 'new') + base)).toBe(file('search', 'new') + draft);
+  }
+});
+
+test('an edit of a removed block conflicts although the block before it ends alike', () => {
+  const hosts = (...names: string[]): string => names.map((name) => `Host ${name}\nPort 22\n`).join('');
+  const draft = `${hosts('a', 'b')}Host c\nPort 2222\n${hosts('d')}`;
+  expect(hasConflictMarkers(merge(hosts('a', 'b', 'c', 'd'), draft, hosts('b', 'd')))).toBe(true);
+});
+
 test('taking keys leaves the comments, the layout and the other keys of the target', () => {
   const staging = `# Staging
 db:

@@ -33,6 +33,28 @@ function edits(base: string[], changed: string[]): Edit[] {
   }));
 }
 
+/**
+ * Moves each edit as far down as repeated lines allow, as Git does. Among blocks that end alike, the comparison may
+ * remove the end of one and the start of the next, and the other side's edit of that block would then survive it.
+ */
+function slideDown(base: string[], all: Edit[]): Edit[] {
+  const slid: Edit[] = [];
+  for (const edit of all.toReversed()) {
+    let { from, to } = edit;
+    const lines = [...edit.lines];
+    let skipped = 0;
+    const next = slid.at(-1);
+    while (to < (next?.from ?? base.length) && base[from] === (lines[skipped] ?? base[to])) {
+      lines.push(base[to] ?? '');
+      skipped++;
+      from++;
+      to++;
+    }
+    slid.push({ from, to, lines: lines.slice(skipped) });
+  }
+  return slid.reverse();
+}
+
 export function countLines(before: string, after: string): { added: number; removed: number } {
   if (!before || !after)
     return { added: after ? split(after.trimEnd()).length : 0, removed: before ? split(before.trimEnd()).length : 0 };
@@ -71,24 +93,64 @@ function addsOnlyEditsOf(type: ConfigType, original: string, side: string, other
   });
 }
 
+/** Returns how deeply a line is nested. A `[section]` is above all others, and a list may be as indented as its key. */
+function depthOf(line: string): number {
+  return line.startsWith('[') ? -1 : line.search(/\S/) + Number(line.trimStart().startsWith('- '));
+}
+
+/** Returns whether each line of `merged` stands under the same lines as in one of the `sides`. Needs no parser. */
+function keepsParents(merged: string, sides: string[]): boolean {
+  // Each distinct line under distinct parents gets a number.
+  const places = new Map<string, number>();
+  function addPlaces(content: string): void {
+    const parents: { depth: number; place: number }[] = [];
+    for (const line of split(content).filter((line) => /^\s*[^\s#]/.test(line))) {
+      const depth = depthOf(line);
+      parents.length = parents.findLastIndex((parent) => parent.depth < depth) + 1;
+      const path = `${parents.at(-1)?.place} ${line}`;
+      const place = places.get(path) ?? places.size;
+      places.set(path, place);
+      parents.push({ depth, place });
+    }
+  }
+  sides.forEach(addPlaces);
+  const known = places.size;
+  addPlaces(merged);
+  return places.size === known;
+}
+
 /** Combines two sets of changes. Where they overlap and differ, both stand between conflict markers. */
 export function merge(original: string, draft: string, published: string, type: ConfigType = 'text'): string {
   const merged = mergeLines(original, draft, published, false);
   if (hasConflictMarkers(merged)) return merged;
   // Separate lines can conflict too: one side removes a parent while the other adds a child, or both add one key.
   const keepsMeaning =
+    keepsParents(merged, [draft, published]) &&
     addsOnlyEditsOf(type, original, draft, published, merged) &&
     addsOnlyEditsOf(type, original, published, draft, merged);
   return keepsMeaning ? merged : mergeLines(original, draft, published, true);
 }
 
+/** Returns whether one edit inserts lines just where the other removes some, to which the new lines may belong. */
+function insertsAtRemoval(first: Edit, second: Edit): boolean {
+  const growth = ({ from, to, lines }: Edit): number => lines.length - (to - from);
+  return first.to === second.from && growth(first) * growth(second) < 0;
+}
+
 function mergeLines(original: string, draft: string, published: string, asOneRegion: boolean): string {
   const base = split(original);
-  const [ours, theirs] = [edits(base, split(draft)), edits(base, split(published))];
+  const ours = slideDown(base, edits(base, split(draft)));
+  const theirs = slideDown(base, edits(base, split(published)));
   const regions: { from: number; to: number; members: Edit[] }[] = [];
   for (const edit of [...ours, ...theirs].sort((a, b) => a.from - b.from)) {
     const last = regions.at(-1);
-    if (last && (asOneRegion || edit.from < last.to || edit.from === last.from)) {
+    if (
+      last &&
+      (asOneRegion ||
+        edit.from < last.to ||
+        edit.from === last.from ||
+        last.members.some((member) => insertsAtRemoval(member, edit)))
+    ) {
       last.to = Math.max(last.to, edit.to);
       last.members.push(edit);
     } else regions.push({ from: edit.from, to: edit.to, members: [edit] });
