@@ -11,6 +11,7 @@ mod configs;
 mod drills;
 mod everyone;
 mod fuzzy;
+mod gateway;
 mod grpc_health;
 mod java_maintainer;
 mod lasting;
