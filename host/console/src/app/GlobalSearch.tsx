@@ -67,6 +67,7 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
       icon: Cable,
     })),
   ];
+  const totals = [named.length, atAddress.data?.services.length, configs.data?.total, clients.data?.clients.length];
   const isLoading =
     text !== filter.trim() || [services, atAddress, host, configs, clients].some((query) => query.isLoading);
   return (
@@ -75,6 +76,7 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
       filter={filter}
       onFilter={setFilter}
       items={items}
+      hasMore={totals.some((total = 0) => total > PER_KIND)}
       isLoading={isLoading}
       onClose={onClose}
     />

@@ -18,6 +18,8 @@ interface Props {
   filter: string;
   onFilter: (filter: string) => void;
   items: PickerItem[];
+  /** Whether `items` leaves out some matches. */
+  hasMore?: boolean;
   isLoading?: boolean;
   onClose: () => void;
 }
@@ -25,7 +27,7 @@ interface Props {
 const MAX_ITEMS = 50;
 
 /** A searchable list of destinations. */
-export function Picker({ label, filter, onFilter, items, isLoading, onClose }: Props): JSX.Element {
+export function Picker({ label, filter, onFilter, items, hasMore, isLoading, onClose }: Props): JSX.Element {
   const id = useId();
   const [cursor, setCursor] = useState(0);
   const shown = items.slice(0, MAX_ITEMS);
@@ -84,6 +86,7 @@ export function Picker({ label, filter, onFilter, items, isLoading, onClose }: P
         ))}
       </div>
       {shown.length === 0 && <p class="muted">{isLoading ? common.loading : common.noMatch}</p>}
+      {(hasMore || items.length > shown.length) && <p class="muted">{common.moreMatches}</p>}
     </Modal>
   );
 }

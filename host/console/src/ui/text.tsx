@@ -20,6 +20,11 @@ export const common = {
   loading: tr('Loading', '加载中'),
   retry: tr('Try again', '重试'),
   noMatch: tr('Nothing matches', '没有匹配项'),
+  moreMatches: tr('There are more matches. Type more to narrow the search.', '还有更多匹配项，请继续输入以缩小范围。'),
+  notListed: tr(
+    (count: number) => `${count} more not listed`,
+    (count) => `另有 ${count} 项未列出`,
+  ),
   clearFilter: tr('Clear the filter', '清除筛选'),
   response: tr('The node’s response', '节点的响应'),
   loadFailed: tr('This could not be loaded', '加载失败'),

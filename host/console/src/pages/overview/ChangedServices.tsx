@@ -12,6 +12,7 @@ import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { NamespaceName } from '../../ui/Namespace';
 import { Table } from '../../ui/Table';
+import { common } from '../../ui/text';
 import { t } from './text';
 
 const STATUS = { healthy: 'healthy', degraded: 'degraded', unhealthy: 'down', unknown: 'empty' } as const;
@@ -19,8 +20,14 @@ const STATUS = { healthy: 'healthy', degraded: 'degraded', unhealthy: 'down', un
 export function ChangedServices({ total }: { total: number }): JSX.Element {
   const ns = useNamespace();
   const history = useApi('/v3/admin/muster/history/services', { namespaceId: ns, limit: 10 }, { poll: 30_000 });
+  const omitted = (history.data?.total ?? 0) - (history.data?.items.length ?? 0);
   return (
-    <Card flush title={t.changedServices} aside={<a href={href('services', { ns })}>{t.allServices(total)}</a>}>
+    <Card
+      flush
+      title={t.changedServices}
+      aside={<a href={href('services', { ns })}>{t.allServices(total)}</a>}
+      footer={omitted > 0 && common.notListed(omitted)}
+    >
       <Async query={history}>
         {({ items, window }) => (
           <Table

@@ -26,12 +26,14 @@ function Cause({ incident }: Props): JSX.Element | null {
   const { kind, message, code } = first.cause;
   const cluster = largest.every(({ clusterName }) => clusterName === first.clusterName) ? first.clusterName : undefined;
   const { total, disabled, healthy } = incident.service;
+  const { instances, instanceCount = 0 } = incident;
   return (
     <>
       <dt>{kind === 'check' ? t.failingCheck : t.cause}</dt>
       <dd>
         {kind === 'check' ? <code>{message || code}</code> : causes[kind]}{' '}
         {t.onInstances(largest.length, largest.length === total - disabled - healthy, cluster)}
+        {instanceCount > instances.length && t.searchedInstances(instances.length, instanceCount)}
       </dd>
     </>
   );

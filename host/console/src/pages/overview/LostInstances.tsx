@@ -29,5 +29,12 @@ export function LostInstances(): JSX.Element | null {
       </div>
     );
   });
-  return lines?.length ? <Notice tone="warning">{lines}</Notice> : null;
+  if (!history || !lines?.length) return null;
+  const { items, total = 0 } = history;
+  return (
+    <Notice tone="warning">
+      {lines}
+      {total > items.length && <div>{t.searchedServices(items.length, total)}</div>}
+    </Notice>
+  );
 }

@@ -49,6 +49,15 @@ export const t = {
       </>
     ),
   ),
+  searchedInstances: tr(
+    (count: number, total: number) => `, among the first ${count} of ${total} unhealthy ones`,
+    (count, total) => `，仅统计了 ${total} 个不健康实例中的前 ${count} 个`,
+  ),
+  searchedServices: tr(
+    (count: number, total: number) =>
+      `There may be more: this covers the latest ${count} of ${total} changed services.`,
+    (count, total) => `可能还有更多：此处仅涵盖 ${total} 个有变化的服务中最近的 ${count} 个。`,
+  ),
   impact: tr('Impact', '影响'),
   noSubscribers: tr('No client subscribes to it', '没有客户端订阅'),
   protectedImpact: tr(

@@ -4,6 +4,7 @@ import { dotted, time } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { Card } from '../../ui/Card';
 import { Step, Timeline } from '../../ui/Timeline';
+import { common } from '../../ui/text';
 import type { Tone } from '../../ui/tone';
 import { type Plugin, versionName } from './plugin';
 import { entries, t as rolloutText } from './rolloutText';
@@ -26,7 +27,7 @@ export function History({ plugin }: { plugin: Plugin }): JSX.Element {
     .flatMap((version) => (version.story ?? []).map((entry) => ({ ...entry, version: versionName(version) })).reverse())
     .sort((a, b) => b.time - a.time);
   return (
-    <Card title={t.history}>
+    <Card title={t.history} footer={all.length > SHOWN && common.notListed(all.length - SHOWN)}>
       {all.length === 0 && <p class="muted">{t.noHistory}</p>}
       <Timeline>
         {all.slice(0, SHOWN).map(({ code = 'text', values, version, ...entry }) => {

@@ -8,6 +8,7 @@ import { hrefWith, useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
+import { common } from '../../../ui/text';
 import { proposalText } from '../proposalText';
 import { text } from '../text';
 import { HistoryDiff } from './HistoryDiff';
@@ -61,6 +62,9 @@ export function HistoryTab({ editing }: { editing: Editing }): JSX.Element {
                 <li>
                   <Button onClick={() => setLimit(Math.min(limit * 2, MAX_CHANGES))}>{text.older}</Button>
                 </li>
+              )}
+              {items.length === MAX_CHANGES && total > MAX_CHANGES && (
+                <li class="muted">{common.notListed(total - MAX_CHANGES)}</li>
               )}
             </ol>
             <HistoryDiff key={selected.id} editing={editing} change={selected} />

@@ -5,6 +5,7 @@ import { Async } from '../../../ui/Async';
 import { Blocks } from '../../../ui/Blocks';
 import { Card } from '../../../ui/Card';
 import { Stat, Stats } from '../../../ui/Stats';
+import { common } from '../../../ui/text';
 import type { ServiceId } from '../service';
 import { useListExplanation, useSubscribers } from '../subscribers';
 import { t } from '../text';
@@ -64,6 +65,7 @@ export function Funnel({ id }: { id: ServiceId }): JSX.Element | null {
   const subscriber = subscribers.find(({ clientId }) => clientId === chosen) ?? subscribers[0];
   const query = useListExplanation(id, subscriber);
   if (!subscriber) return null;
+  const omitted = subscribers.length - MAX_CHOICES;
   const picker = (
     <select
       aria-label={t.subscriber}
@@ -75,6 +77,7 @@ export function Funnel({ id }: { id: ServiceId }): JSX.Element | null {
           {app} {ip}
         </option>
       ))}
+      {omitted > 0 && <option disabled>{common.notListed(omitted)}</option>}
     </select>
   );
   return (
