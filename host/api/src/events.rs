@@ -35,7 +35,7 @@ types! {
 
     /// List the latest events that the caller may read, newest first.
     ///
-    /// Covers the time since this node started. Events of one kind and service within 10 s are merged.
+    /// This node retains the latest 1000. Events of one kind and service within 10 s are merged.
     /// `instance.added`, `instance.removed`, `member.changed` and `plugin.changed` are not retained.
     pub struct ListRecentEvents {
         /// From 1 to 1000. Default: 50.
@@ -46,6 +46,9 @@ types! {
 
     pub struct RecentEvents {
         pub items: Vec<Event>,
+        /// Including the retained events beyond `limit`. Absent before 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub total: Option<usize>,
     }
 
     #[schemars(extend("enum" = events::EventKind::ALL.map(events::EventKind::as_str)))]
@@ -211,6 +214,9 @@ types! {
     pub struct ServiceHistories {
         pub window: HistoryWindow,
         pub items: Vec<ServiceHistory>,
+        /// Including the services beyond `limit`. Absent before 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub total: Option<usize>,
     }
 
     pub struct ServiceHistory {
@@ -223,6 +229,9 @@ types! {
         pub strip: Strip,
         /// Newest first.
         pub transitions: Vec<HealthTransition>,
+        /// Including those that are not listed. Absent before 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub transition_count: Option<usize>,
     }
 
     /// Get 24 hours of health of the members, as this node saw them.

@@ -98,14 +98,15 @@ fn list(title: &str, items: impl Iterator<Item = String>, total: usize) -> Vec<S
 /// Lists the services whose checks pass with a warning.
 fn check_warnings<'a>(statuses: impl Iterator<Item = &'a StatusReport>) -> Vec<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for (service, count) in statuses.flat_map(|status| &status.registry).flat_map(|all| &all.warnings) {
+    let registries: Vec<_> = statuses.flat_map(|status| &status.registry).collect();
+    for (service, count) in registries.iter().flat_map(|all| &all.warnings) {
         *counts.entry(service).or_default() += count;
     }
     let lines = counts.iter().map(|(service, count)| format!("- {count} of {service}"));
     list(
         "Healthy instances with a health check warning (see `muster explain instance SERVICE HOST:PORT`):",
         lines,
-        counts.len(),
+        registries.iter().filter_map(|all| all.warned_services).fold(counts.len(), usize::max),
     )
 }
 

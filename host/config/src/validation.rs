@@ -137,6 +137,16 @@ fn to_finding(binding: &ValidatorBinding, finding: ValidatorFinding, existing: b
     }
 }
 
+/// Replaces the sorted findings beyond the limit by one that counts them, and is as severe as the worst.
+fn limit_findings(mut findings: Vec<ConfigFinding>) -> Vec<ConfigFinding> {
+    let omitted = findings.split_off(findings.len().min(MAX_FINDINGS));
+    let message = format!("further findings that are not listed: {}", omitted.len());
+    let summary =
+        |worst| ConfigFinding { path: String::new(), line: None, message, is_hidden: false, ..worst };
+    findings.extend(omitted.into_iter().next().map(summary));
+    findings
+}
+
 /// Returns the error that takes the place of a verdict on `key`.
 fn failure_finding(binding: &ValidatorBinding, key: &ConfigKey, reason: &str) -> ConfigFinding {
     let mut message = format!("cannot validate: {reason}");
@@ -306,8 +316,7 @@ impl ConfigService {
         };
         let mut findings: Vec<_> = findings.into_iter().zip(existing).map(classify).collect();
         findings.sort_by_key(|finding| (finding.severity, finding.existing));
-        findings.truncate(MAX_FINDINGS);
-        Ok(findings)
+        Ok(limit_findings(findings))
     }
 
     /// Returns the call that would publish the stored content again.

@@ -112,10 +112,15 @@ impl VersionReporter {
             let plugin = declared.or_else(|| Some(path.file_stem()?.to_string_lossy().into_owned()));
             Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason })
         });
-        skipped
-            .filter(|file| name.is_none() || file.plugin.as_deref() == name)
-            .take(MAX_SKIPPED_FILES)
-            .collect()
+        let mut requested = skipped.filter(|file| name.is_none() || file.plugin.as_deref() == name);
+        let mut listed: Vec<_> = requested.by_ref().take(MAX_SKIPPED_FILES).collect();
+        let omitted = requested.count();
+        listed.extend((omitted > 0).then(|| api::SkippedPluginFile {
+            path: directory.path.display().to_string(),
+            plugin: name.map(str::to_owned),
+            reason: format!("further skipped files that are not listed: {omitted}"),
+        }));
+        listed
     }
 
     /// Returns why a file was refused or rolled back. One that a later version has replaced is no problem.

@@ -254,5 +254,15 @@ fn registry_counts(counters: &NamingCounters, silence: Option<SourceSilence>) ->
     let warnings = counters.warned.iter().map(|(service, count)| (service.to_string(), *count)).collect();
     let checks_late_ms = counters.checks_late_by.map(|delay| delay.0);
     let silent_source = silence.filter(SourceSilence::is_overdue);
-    RegistryCounts { checks_late_ms, silent_source, services, instances, clients, subscriptions, warnings }
+    let warned_services = Some(counters.warned_services);
+    RegistryCounts {
+        warned_services,
+        checks_late_ms,
+        silent_source,
+        services,
+        instances,
+        clients,
+        subscriptions,
+        warnings,
+    }
 }

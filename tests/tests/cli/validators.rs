@@ -94,6 +94,19 @@ fn every_write_path_refuses_content_that_violates_the_schema() {
 }
 
 #[test]
+fn findings_beyond_the_limit_are_counted() {
+    let node = Node::with(schema_binding("warn"));
+    let schema = r#"{"additionalProperties":{"maximum":0}}"#;
+    post(&node, "/v3/admin/cs/config", "groupName=SCHEMAS&dataId=app.yaml.json", schema).data();
+    let lines: Vec<_> = (0..60).map(|index| format!("k{index}: 1")).collect();
+    let edit =
+        json!({"groupName": "G", "dataId": "app.yaml", "action": "publish", "content": lines.join("\n")});
+    let request = Request::new("POST", "/nacos/v3/admin/muster/config/change/check");
+    let checked = node.send(&request.json(&json!({"edits": [edit]}))).data();
+    assert_eq!(checked["edits"][0]["findings"][50]["message"], "further findings that are not listed: 10");
+}
+
+#[test]
 fn warnings_and_stored_errors_block_nothing() {
     let mut node = Node::with(schema_binding("warn"));
     publish_schema(&node, "200").data();

@@ -49,6 +49,7 @@ mod identity;
 mod input;
 mod instance_v1;
 mod limits;
+mod list_caps;
 mod lookup_versions;
 mod metrics;
 mod nacos_tokens;

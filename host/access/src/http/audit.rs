@@ -34,7 +34,8 @@ pub(super) async fn entries(
     request: ListAuditEntries,
 ) -> Result<Vec<api::AuditEntry>, ApiError> {
     let mut before = request.before.unwrap_or(u64::MAX);
-    let size = request.size.unwrap_or(100).min(MAX_ENTRIES);
+    // One entry beyond the limit shows that the response would be incomplete.
+    let size = request.size.unwrap_or(100).min(MAX_ENTRIES + 1);
     let log = match request.of.as_deref() {
         None | Some("changes") => AuditLogKind::Changes,
         Some("health") => AuditLogKind::Health,
@@ -64,6 +65,12 @@ pub(super) async fn entries(
             Some((oldest, _)) if batch.len() == batch_size && !is_too_old => before = *oldest,
             _ => break,
         }
+    }
+    if found.len() > MAX_ENTRIES {
+        return Err(ApiError::illegal(format!(
+            "more than {MAX_ENTRIES} entries match: use size={MAX_ENTRIES}, and pass the last entry's \
+             number as `before` for the next page"
+        )));
     }
     Ok(found)
 }

@@ -22,7 +22,7 @@ types! {
         /// Default: `changes`.
         #[schemars(extend("enum" = ["changes", "health"]))]
         pub of: Option<String>,
-        /// Default: 100. At most 1,000.
+        /// Default: 100. A response of more than 1,000 entries is refused, so a shorter page is the last.
         pub size: Option<usize>,
         /// An entry number, exclusive.
         pub before: Option<u64>,

@@ -188,8 +188,11 @@ types! {
         pub instances: usize,
         pub clients: usize,
         pub subscriptions: usize,
-        /// The number of instances whose health check passes with a warning, by service.
+        /// The number of instances whose health check passes with a warning, for at most 1,000 services.
         pub warnings: BTreeMap<String, usize>,
+        /// The number of such services, including those that are not listed. Absent before 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub warned_services: Option<usize>,
         /// The recent delay of health checks beyond what their settings allow, for lack of capacity.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub checks_late_ms: Option<u64>,

@@ -58,7 +58,7 @@ types! {
         pub local_rollout: Option<bool>,
     }
 
-    /// A file in `plugins.directory` that is not used. A member lists at most 100.
+    /// A file in `plugins.directory` that is not used. Beyond 100, one entry counts the rest.
     pub struct SkippedPluginFile {
         /// The component, or the directory if that cannot be read.
         pub path: String,

@@ -2,7 +2,7 @@
 
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
-use crate::{Failure, exit, print_line, runtime};
+use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::access::{AuditEntry, ListAuditEntries};
 use serde_json::Value;
 
@@ -41,7 +41,7 @@ pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
         let of = audit.health.then(|| "health".into());
         let mut request = ListAuditEntries { of, size: Some(PAGE_SIZE), ..ListAuditEntries::default() };
         let mut found = Vec::new();
-        while found.len() < audit.last {
+        while found.len() <= audit.last {
             let page = audit.server.call(&request).await?;
             request.before = page.data.last().map(|entry| entry.number);
             let items = page.json.as_array().into_iter().flatten();
@@ -54,9 +54,13 @@ pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
                 break;
             }
         }
+        let has_more = found.len() > audit.last;
         let (json, entries): (Vec<_>, Vec<_>) = found.into_iter().take(audit.last).unzip();
         if !audit.output.print(&json.into())? {
             entries.iter().for_each(|entry| print_line(&format_entry(entry)));
+        }
+        if has_more {
+            warn(format!("there are more entries than these {}; raise --last to see them", audit.last));
         }
         Ok(exit::OK)
     })

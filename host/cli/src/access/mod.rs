@@ -92,8 +92,8 @@ pub(super) enum Command {
     },
 }
 
-/// A page that is large enough for any cluster.
-const SINGLE_PAGE: AccountPage = AccountPage { search: None, page_no: None, page_size: Some(1_000_000) };
+/// A page with all items. The node does not limit its size.
+const SINGLE_PAGE: AccountPage = AccountPage { search: None, page_no: None, page_size: Some(u32::MAX) };
 
 fn list_permissions(text: &str, output: OutputArgs) -> Result<(), Failure> {
     let mut rows = Vec::new();

@@ -143,8 +143,12 @@ pub(super) fn as_text(plugin: &PluginVersions) -> String {
         }
         None => {}
     }
-    for version in plugin.former.iter().filter(|version| !is_previous(version)).take(MAX_EARLIER_VERSIONS) {
+    let mut earlier = plugin.former.iter().filter(|version| !is_previous(version));
+    for version in earlier.by_ref().take(MAX_EARLIER_VERSIONS) {
         add("earlier", &heading(version), &history_lines(&version.story));
+    }
+    if let omitted @ 1.. = earlier.count() {
+        add("earlier", &format!("{omitted} more (see -o json)"), &[]);
     }
     let lines =
         plugin.rollout.as_ref().map(|rollout| rollout_lines(rollout, &plugin.name)).unwrap_or_default();

@@ -111,22 +111,26 @@ async fn next_record(
 ) -> Result<Option<(u64, u64)>, ApiError> {
     let configs = &call.app.configs;
     let mut next = None;
-    'pages: for page in 0..MAX_SCAN_PAGES {
+    for page in 0..MAX_SCAN_PAGES {
         let records = configs.history(key, page * SCAN_PAGE_SIZE, SCAN_PAGE_SIZE).await?.records;
         let is_last = records.len() < SCAN_PAGE_SIZE;
         for (newer, other) in records {
             if newer <= id {
-                break 'pages;
+                return Ok(next);
             }
             if gray_name(&other) == gray_name(record) {
                 next = Some((newer, other.version.size));
             }
         }
         if is_last {
-            break;
+            return Ok(next);
         }
     }
-    Ok(next)
+    Err(ApiError::illegal(format!(
+        "the result of record {id} is not among the newest {} records: read the records singly from \
+         /v2/cs/history",
+        MAX_SCAN_PAGES * SCAN_PAGE_SIZE
+    )))
 }
 
 /// Returns the current state of the version that `record` refers to, in the form of a record.

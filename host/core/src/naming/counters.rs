@@ -35,6 +35,8 @@ pub struct NamingCounters {
     pub damped_total: u64,
     /// Number of targets with a warning, for at most 1,000 services.
     pub warned: Vec<(ServiceKey, usize)>,
+    /// Number of services with such a target.
+    pub warned_services: usize,
     /// Number of targets whose check gives no verdicts, for at most 1,000 services.
     pub unchecked: Vec<(ServiceKey, usize)>,
     /// Some of those targets, with the cause. Their times are those of the naming state, not dates.

@@ -269,7 +269,12 @@ fn diff_fields(before: &BTreeMap<String, String>, after: &BTreeMap<String, Strin
         before: display(name, before.get(name)),
         after: display(name, after.get(name)),
     };
-    changed.into_iter().take(MAX_FIELDS_PER_ROW).map(field).collect()
+    let rest = (changed.len() > MAX_FIELDS_PER_ROW).then(|| FieldChange {
+        name: "fields not listed".into(),
+        before: "".into(),
+        after: (changed.len() - MAX_FIELDS_PER_ROW).to_string().into(),
+    });
+    changed.into_iter().take(MAX_FIELDS_PER_ROW).map(field).chain(rest).collect()
 }
 
 /// Returns the items of the list `name` of a user, role or key.

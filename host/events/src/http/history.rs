@@ -93,10 +93,12 @@ pub(super) fn services(call: &Call<'_>, request: GetServiceHistory) -> Result<Se
     let mut services = named_services(call)?;
     let max_transitions =
         bounded("transitions", request.transitions.unwrap_or(10), 0..=MAX_TRANSITIONS_IN_LIST)?;
+    let mut limit = MAX_SERVICES;
     if services.is_empty() {
-        let limit = bounded("limit", request.limit.unwrap_or(20), 1..=MAX_SERVICES)?;
-        services = changed_services(call, request.namespace_id.as_deref(), now, limit);
+        limit = bounded("limit", request.limit.unwrap_or(20), 1..=MAX_SERVICES)?;
+        services = changed_services(call, request.namespace_id.as_deref(), now);
     }
+    services.retain(|service| call.may_read(service));
     let item = |service: &ServiceKey| {
         let snapshot = call.app.services.get(service);
         let counts = Counts::of(snapshot.iter().flat_map(|snapshot| &snapshot.instances));
@@ -110,10 +112,15 @@ pub(super) fn services(call: &Call<'_>, request: GetServiceHistory) -> Result<Se
                 .take(max_transitions)
                 .map(transition_view)
                 .collect(),
+            transition_count: Some(transitions(&history, service, now).count()),
         }
     };
-    let items = services.iter().filter(|service| call.may_read(*service)).map(item).collect();
-    Ok(ServiceHistories { window: window(&call.app.events.history(), now), items })
+    let items = services.iter().take(limit).map(item).collect();
+    Ok(ServiceHistories {
+        window: window(&call.app.events.history(), now),
+        items,
+        total: Some(services.len()),
+    })
 }
 
 /// Reads `service` from the parameters, because the typed request drops a blank one, which is an error.
@@ -130,8 +137,8 @@ fn named_services(call: &Call<'_>) -> Result<Vec<ServiceKey>, ApiError> {
     names.into_iter().map(parse).collect()
 }
 
-/// Returns the readable services that were not healthy throughout, the latest change first.
-fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis, limit: usize) -> Vec<ServiceKey> {
+/// Returns the services that were not healthy throughout, the latest change first.
+fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis) -> Vec<ServiceKey> {
     let all = call.app.services.all();
     let history = call.app.events.history();
     let mut changed: Vec<_> = all
@@ -139,11 +146,11 @@ fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis, limit
         .map(|snapshot| &snapshot.key)
         .filter(|service| namespace.is_none_or(|wanted| wanted == service.namespace()))
         .map(|service| (history.service(service), service))
-        .filter(|(track, service)| track.was_unhealthy(now) && call.may_read(*service))
+        .filter(|(track, _)| track.was_unhealthy(now))
         .collect();
     drop(history);
     changed.sort_unstable_by_key(|(track, service)| (Reverse(track.since()), *service));
-    changed.into_iter().take(limit).map(|(_, service)| service.clone()).collect()
+    changed.into_iter().map(|(_, service)| service.clone()).collect()
 }
 
 pub(super) fn members(call: &Call<'_>, _: GetMemberHistory) -> Result<MemberHistories, ApiError> {

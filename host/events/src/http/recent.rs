@@ -15,8 +15,9 @@ pub(super) fn list(call: &Call<'_>, request: ListRecentEvents) -> Result<RecentE
         item.first.is_visible_to(&viewer.principal)
             && namespace.zip(item.first.namespace()).is_none_or(|(wanted, actual)| wanted == actual)
     });
+    let total = Some(items.len());
     items.truncate(limit);
     // Events are merged and filtered by the names of their fields, so their JSON is the common form.
     let items = serde_json::to_value(items).and_then(serde_json::from_value);
-    Ok(RecentEvents { items: items.map_err(|error| ApiError::server_error(&error))? })
+    Ok(RecentEvents { items: items.map_err(|error| ApiError::server_error(&error))?, total })
 }

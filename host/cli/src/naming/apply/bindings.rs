@@ -14,7 +14,9 @@ const MAX_NAMED_SERVICES: usize = 10;
 
 /// A declared binding that differs from the stored one.
 pub(super) struct BindingChange {
-    action: Action,
+    pub action: Action,
+    /// The number of bindings that the node can still add, if it tells.
+    pub room: Option<usize>,
     pub request: BindCheck,
 }
 
@@ -40,7 +42,7 @@ impl BindingChange {
         let invalid = |reason| Failure::failed(format!("binding {scope}: {reason}\nnothing was changed"));
         let current = compare(server, &request, Duration::ZERO).await.map_err(invalid)?;
         let action = if current.exists { Action::Update } else { Action::Create };
-        Ok((!current.stored).then_some(Self { action, request }))
+        Ok((!current.stored).then_some(Self { action, room: current.room, request }))
     }
 
     /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass.
@@ -57,9 +59,12 @@ impl BindingChange {
         let lacks_verdicts = warn_of_gaps(scope, &comparison);
         let objection =
             comparison.objection().inspect(|objection| warn(format!("binding {scope}: {objection}")));
-        for service in comparison.services.iter().filter(|one| one.example.is_some()).take(MAX_NAMED_SERVICES)
-        {
+        let mut changed = comparison.services.iter().filter(|one| one.example.is_some());
+        for service in changed.by_ref().take(MAX_NAMED_SERVICES) {
             warn(format!("service {}: {}", service.service_name, changes(service)));
+        }
+        if let omitted @ 1.. = changed.count() {
+            warn(format!("binding {scope}: further services that would change: {omitted}"));
         }
         !lacks_verdicts && objection.is_none()
     }

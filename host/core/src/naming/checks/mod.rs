@@ -208,6 +208,7 @@ impl HealthChecks {
             damped: self.probes.suppressed,
             damped_total: self.probes.suppressions,
             warned: self.probes.warned.first(MAX_WARNED_SERVICES),
+            warned_services: self.probes.warned.service_count(),
             unchecked: unchecked.map(|(service, targets)| (service.clone(), targets.len())).collect(),
             unchecked_instances: self.unchecked_instances(registry),
             checks_overlapped: self.probes.overlaps,

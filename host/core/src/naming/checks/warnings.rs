@@ -24,6 +24,10 @@ impl WarningCounts {
         }
     }
 
+    pub(super) fn service_count(&self) -> usize {
+        self.0.len()
+    }
+
     /// Returns the counts of at most `max` services.
     pub(super) fn first(&self, max: usize) -> Vec<(ServiceKey, usize)> {
         self.0.iter().take(max).map(|(service, count)| (service.clone(), *count)).collect()

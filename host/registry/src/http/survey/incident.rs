@@ -36,6 +36,8 @@ pub async fn incident(
     let Aggregated { value: subscribers, mut missing } = subscribers?;
     missing.extend(causes.missing);
     let unhealthy = snapshot.instances.iter().filter(|instance| instance.enabled && !instance.healthy);
+    let instance_count = Some(unhealthy.clone().count());
+    let applications = applications(&subscribers);
     let instances = unhealthy.take(MAX_INSTANCES).map(|instance| IncidentInstance {
         ip: instance.ip.to_string(),
         port: instance.port,
@@ -49,8 +51,10 @@ pub async fn incident(
         ),
         since: since.map(|since| since.0),
         instances: instances.collect(),
+        instance_count,
         subscribers: subscribers.len(),
-        applications: applications(&subscribers),
+        application_count: Some(applications.len()),
+        applications: applications.into_iter().take(MAX_APPLICATIONS).collect(),
     };
     Ok(Aggregated { value: Some(incident), missing })
 }
@@ -65,6 +69,5 @@ fn applications(subscribers: &[Subscriber]) -> Vec<IncidentApplication> {
         .map(|(name, subscribers)| IncidentApplication { name: name.to_string(), subscribers })
         .collect();
     all.sort_by_key(|application| Reverse(application.subscribers));
-    all.truncate(MAX_APPLICATIONS);
     all
 }
