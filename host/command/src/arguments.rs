@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use muster_core::plugin;
+use muster_settings::declaration::read_script;
 use muster_settings::parse_duration;
 use serde_json::Value;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub fn pair(text: &str) -> Result<(String, String), &'static str> {
 
 /// Reads the file of `--script`, and returns it as a plugin setting.
 pub fn script_setting(file: &str) -> std::io::Result<(String, String)> {
-    Ok(("script".into(), std::fs::read_to_string(file)?))
+    Ok(("script".into(), read_script(file.as_ref())?))
 }
 
 /// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.

@@ -89,12 +89,6 @@ pub fn with_stored_metadata(state: &ServiceState, cluster: &str, check: &Cluster
     ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() }
 }
 
-fn checker_json(checker: &CheckerSettings) -> String {
-    let mut fields = checker.settings.clone();
-    fields.insert("type".into(), checker.kind.clone());
-    json!(fields).to_string()
-}
-
 /// Sends requests about one service.
 #[derive(Debug)]
 pub struct ServiceClient<'a> {
@@ -143,7 +137,7 @@ impl ServiceClient<'_> {
                     cluster_name: cluster.clone(),
                     check_port: check.check_port,
                     use_instance_port4_check: check.use_instance_port,
-                    health_checker: checker_json(&check.checker),
+                    health_checker: check.checker.to_json(),
                     metadata: Some(json!(check.metadata).to_string()),
                     expected_version: None,
                 };
@@ -259,7 +253,7 @@ impl ServiceClient<'_> {
             ip: instance.ip.clone(),
             port: instance.port,
             cluster_name: Some(instance.cluster_name.clone()),
-            health_checker: checker_json(&check.checker),
+            health_checker: check.checker.to_json(),
             use_instance_port4_check: Some(check.use_instance_port),
             check_port: Some(check.check_port),
             metadata: Some(json!(check.metadata).to_string()),
@@ -277,7 +271,7 @@ impl ServiceClient<'_> {
     ) -> Result<bool, RequestFailure> {
         let service = self.service();
         let cluster_name = Some(cluster.to_owned());
-        let request = ValidateCheck { service, cluster_name, health_checker: checker_json(checker) };
+        let request = ValidateCheck { service, cluster_name, health_checker: checker.to_json() };
         Ok(self.server.send(&request, |request| request.read_only()).await?.data.stored)
     }
 }

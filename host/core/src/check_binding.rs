@@ -4,7 +4,7 @@ use crate::cluster::owner::hash;
 use crate::instance::Instance;
 use crate::scope::{Names, Scope};
 use crate::service::{CheckerSettings, ClusterSettings};
-use crate::validate;
+use crate::validate::{self, InvalidParam};
 use crate::wildcard::WildcardPattern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -94,9 +94,21 @@ fn any() -> String {
 /// Why a scope was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidScope {
-    /// A part that no service can match.
+    /// An empty part.
+    #[error("{0}: must not be empty; * matches every name")]
+    Empty(&'static str),
+    /// A part with more than this number of bytes.
+    #[error("{0}: must have at most {1} bytes")]
+    TooLong(&'static str, usize),
+    /// A list, or a name with its group.
     #[error("{0}: must be one name, in which * is a wildcard")]
-    Name(&'static str),
+    Several(&'static str),
+    /// A part with a control character.
+    #[error("{0}: must not contain control characters")]
+    Control(&'static str),
+    /// A namespace that no ID can match.
+    #[error("namespace: must be an ID, which has only ASCII letters, digits, - and _; * is a wildcard")]
+    Namespace,
     /// Too many or too long conditions.
     #[error(
         "match: must have at most {MAX_CONDITIONS} keys; keys and values must have 1 to \
@@ -149,13 +161,20 @@ impl BindingScope {
     pub fn validate(&self) -> Result<(), InvalidScope> {
         let fits = |text: &str| (1..=MAX_NAME_BYTES).contains(&text.len());
         for (part, name) in self.names() {
-            let is_several = name.contains(',') || name.contains("@@");
-            if !fits(name) || is_several || name.contains(char::is_control) {
-                return Err(InvalidScope::Name(part));
+            if name.is_empty() {
+                return Err(InvalidScope::Empty(part));
+            } else if name.len() > MAX_NAME_BYTES {
+                return Err(InvalidScope::TooLong(part, MAX_NAME_BYTES));
+            } else if name.contains(',') || name.contains("@@") {
+                return Err(InvalidScope::Several(part));
+            } else if name.contains(char::is_control) {
+                return Err(InvalidScope::Control(part));
             }
         }
-        validate::namespace(&self.namespace.replace('*', "x"))
-            .map_err(|_| InvalidScope::Name("namespace"))?;
+        validate::namespace(&self.namespace.replace('*', "x")).map_err(|error| match error {
+            InvalidParam::TooLong { max, .. } => InvalidScope::TooLong("namespace", max),
+            _ => InvalidScope::Namespace,
+        })?;
         let all_fit = self.metadata.iter().all(|(key, value)| fits(key) && fits(value));
         if all_fit && self.metadata.len() <= MAX_CONDITIONS { Ok(()) } else { Err(InvalidScope::Conditions) }
     }

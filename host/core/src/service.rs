@@ -151,6 +151,14 @@ pub struct CheckerSettings {
 /// The checker type that never checks. Source: Nacos `HealthCheckType.NONE`.
 pub const NO_CHECKER: &str = "NONE";
 
+/// Maximum size of a checker's JSON, which is passed to every probe.
+pub const MAX_CHECKER_BYTES: usize = 16 << 10;
+
+/// A checker exceeds [`MAX_CHECKER_BYTES`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the check is too large: its script and other settings may have {MAX_CHECKER_BYTES} bytes as JSON")]
+pub struct CheckerTooLarge;
+
 impl Default for CheckerSettings {
     fn default() -> Self {
         Self { kind: "TCP".into(), settings: BTreeMap::new() }
@@ -161,6 +169,13 @@ impl CheckerSettings {
     /// Returns whether health checks are disabled.
     pub fn is_none(&self) -> bool {
         self.kind == NO_CHECKER
+    }
+
+    /// Returns it as the parameter `healthChecker`.
+    pub fn to_json(&self) -> String {
+        let mut fields = self.settings.clone();
+        fields.insert("type".into(), self.kind.clone());
+        serde_json::json!(fields).to_string()
     }
 }
 

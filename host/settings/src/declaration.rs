@@ -4,15 +4,17 @@ use super::health::{read_check, read_facts};
 use super::reader::{ReadDiagnostics, SectionReader};
 use super::tree::{self, SettingTable, SettingValue};
 use super::{SettingsError, SettingsProblems};
-use muster_core::check_binding::{ANY, BindingScope, BoundCheck};
+use muster_core::check_binding::{ANY, BindingScope, BoundCheck, MAX_CHECK_BINDINGS};
 use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
-use muster_core::instance::Metadata;
+use muster_core::instance::{KEY_WARNING, Metadata};
 use muster_core::name_rules::NameRules;
-use muster_core::service::{ClusterSettings, KEY_KEEP};
+use muster_core::service::{CheckerTooLarge, ClusterSettings, KEY_KEEP, MAX_CHECKER_BYTES};
 use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read};
 use std::net::Ipv6Addr;
 use std::path::Path;
 use std::time::Duration;
@@ -95,6 +97,14 @@ pub fn parse(file: &str, text: &str) -> Result<Declarations, SettingsProblems> {
             section.problem("service", format!("{scope} already has a binding"));
         }
     });
+    if bindings.len() > MAX_CHECK_BINDINGS {
+        let problem = format!(
+            "the file declares {} bindings, but the limit is {MAX_CHECK_BINDINGS}; cover several services \
+             with one, by * or match",
+            bindings.len()
+        );
+        root.problem("binding", problem);
+    }
     if services.is_empty() && bindings.is_empty() {
         root.problem("service", "the file declares no service; add a [[service]] or [[binding]] table");
     }
@@ -103,6 +113,21 @@ pub fn parse(file: &str, text: &str) -> Result<Declarations, SettingsProblems> {
     problems.sort_by(|a, b| a.location.cmp(&b.location));
     let services = services.into_iter().flatten().collect();
     if problems.is_empty() { Ok(Declarations { services, bindings }) } else { Err(invalid(problems)) }
+}
+
+/// Reads the script of a check, in UTF-8, or in UTF-16 with a byte-order mark.
+///
+/// # Errors
+/// The file is unreadable, or larger than a check may be.
+pub fn read_script(path: &Path) -> io::Result<String> {
+    // UTF-16 takes up to twice the space.
+    const MAX_FILE_BYTES: usize = 2 * MAX_CHECKER_BYTES;
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_FILE_BYTES {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, CheckerTooLarge));
+    }
+    super::decode_text(&bytes)
 }
 
 /// Parses `HOST:PORT` or `[IPV6]:PORT`.
@@ -207,13 +232,18 @@ fn bound_check(section: &mut SectionReader<'_>, file: &Path) -> BoundCheck {
 /// Reads a check, whose setting `script` may come from a file.
 fn check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
     let mut check = read_check(section);
-    let Some(name) = section.optional::<String>("script-file") else { return check };
-    let path = file.parent().unwrap_or(file).join(name);
-    match std::fs::read_to_string(&path).map(|script| check.checker.settings.insert("script".into(), script))
-    {
-        Ok(None) => {}
-        Ok(Some(_)) => section.problem("script-file", "is also set as settings.script"),
-        Err(error) => section.problem("script-file", format!("cannot read {}: {error}", path.display())),
+    let script_file = section.optional::<String>("script-file");
+    if let Some(name) = &script_file {
+        let path = file.parent().unwrap_or(file).join(name);
+        match read_script(&path).map(|script| check.checker.settings.insert("script".into(), script)) {
+            Ok(None) => {}
+            Ok(Some(_)) => section.problem("script-file", "is also set as settings.script"),
+            Err(error) => section.problem("script-file", format!("cannot read {}: {error}", path.display())),
+        }
+    }
+    if check.checker.to_json().len() > MAX_CHECKER_BYTES {
+        let key = if script_file.is_some() { "script-file" } else { "settings" };
+        section.problem(key, CheckerTooLarge.to_string());
     }
     check
 }
@@ -224,7 +254,7 @@ fn instance(section: &mut SectionReader<'_>) -> Option<DeclaredInstance> {
     let metadata = pairs(section, "metadata");
     let weight = section.optional_within("weight", &(0.0..=MAX_WEIGHT));
     let enabled = section.optional("enabled");
-    if let Some(key) = metadata.keys().find(|key| facts::is_reserved(key)) {
+    if let Some(key) = metadata.keys().find(|key| facts::is_reserved(key) || *key == KEY_WARNING) {
         section.problem("metadata", format!("{key} is set by health checks; see the service's facts"));
     }
     if let Err(error) = validate::instance(&cluster, &metadata.iter().collect::<Metadata>()) {

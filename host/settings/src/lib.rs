@@ -184,10 +184,13 @@ impl fmt::Display for SettingsProblems {
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte-order mark.
 fn read_text(path: &Path) -> Result<String, SettingsError> {
-    let unreadable = |source| SettingsError::Unreadable { path: path.to_owned(), source };
-    let bytes = std::fs::read(path).map_err(unreadable)?;
-    String::from_utf8(decode_bom(&bytes).into_owned()).map_err(|_| {
-        unreadable(std::io::Error::new(std::io::ErrorKind::InvalidData, "not valid UTF-8; save it as UTF-8"))
+    let text = std::fs::read(path).and_then(|bytes| decode_text(&bytes));
+    text.map_err(|source| SettingsError::Unreadable { path: path.to_owned(), source })
+}
+
+fn decode_text(bytes: &[u8]) -> std::io::Result<String> {
+    String::from_utf8(decode_bom(bytes).into_owned()).map_err(|_| {
+        std::io::Error::new(std::io::ErrorKind::InvalidData, "not valid UTF-8; save it as UTF-8")
     })
 }
 

@@ -117,9 +117,9 @@ impl SettingValue {
                 |text: Box<str>| SettingEntry { node: Self::Text(text.into()), location: location.clone() };
             return Ok(Self::List(split_list(text).into_iter().map(item).collect()));
         }
-        DeValue::parse(text).map(|array| convert_entry(text, 0, &array).node).map_err(|error| {
-            format!("is not a valid TOML array: {}. Write [\"a\", \"b\"] or a,b", error.message())
-        })
+        DeValue::parse(text).map(|array| convert_entry(&LineIndex::new(text), 0, &array).node).map_err(
+            |error| format!("is not a valid TOML array: {}. Write [\"a\", \"b\"] or a,b", error.message()),
+        )
     }
 
     pub(super) fn integer(&self) -> Option<i64> {
@@ -170,8 +170,9 @@ impl SettingValue {
 
 /// Parses a TOML document.
 pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
+    let lines = LineIndex::new(text);
     let document = DeTable::parse(text).map_err(|error| {
-        let line = error.span().map(|span| line_number(text, span.start));
+        let line = error.span().map(|span| lines.number(span.start));
         let suggestion = line.and_then(|line| suggest_quotes(text, line));
         // The parser's errors have no kinds. Other spans are not quoted, because a value may be a secret.
         let duplicate =
@@ -183,7 +184,7 @@ pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
         };
         InvalidSetting { location: line.map(SettingLocation::Line), key: String::new(), message }
     })?;
-    Ok(convert_table(text, document.get_ref()))
+    Ok(convert_table(&lines, document.get_ref()))
 }
 
 /// Returns the longest run of lines from the start of `text` that is valid TOML.
@@ -209,14 +210,14 @@ fn suggest_quotes(text: &str, line: usize) -> Option<String> {
     (DeTable::parse(&bare).is_err() && DeTable::parse(&quoted).is_ok()).then_some(quoted)
 }
 
-fn convert_table(text: &str, table: &DeTable<'_>) -> SettingTable {
+fn convert_table(lines: &LineIndex, table: &DeTable<'_>) -> SettingTable {
     table
         .iter()
-        .map(|(key, value)| (key.get_ref().to_string(), convert_entry(text, key.span().start, value)))
+        .map(|(key, value)| (key.get_ref().to_string(), convert_entry(lines, key.span().start, value)))
         .collect()
 }
 
-fn convert_entry(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> SettingEntry {
+fn convert_entry(lines: &LineIndex, start: usize, value: &Spanned<DeValue<'_>>) -> SettingEntry {
     let node = match value.get_ref() {
         DeValue::String(string) => SettingValue::Text(string.to_string()),
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
@@ -230,15 +231,24 @@ fn convert_entry(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> Sett
         DeValue::Boolean(flag) => SettingValue::Boolean(*flag),
         DeValue::Datetime(date) => SettingValue::Text(date.to_string()),
         DeValue::Array(array) => SettingValue::List(
-            array.iter().map(|item| convert_entry(text, item.span().start, item)).collect(),
+            array.iter().map(|item| convert_entry(lines, item.span().start, item)).collect(),
         ),
-        DeValue::Table(table) => SettingValue::Table(convert_table(text, table)),
+        DeValue::Table(table) => SettingValue::Table(convert_table(lines, table)),
     };
-    SettingEntry { node, location: SettingLocation::Line(line_number(text, start)) }
+    SettingEntry { node, location: SettingLocation::Line(lines.number(start)) }
 }
 
-fn line_number(text: &str, offset: usize) -> usize {
-    text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
+/// The offsets of the line breaks in a text. Counting them for each value would take quadratic time.
+struct LineIndex(Vec<usize>);
+
+impl LineIndex {
+    fn new(text: &str) -> Self {
+        Self(text.match_indices('\n').map(|(offset, _)| offset).collect())
+    }
+
+    fn number(&self, offset: usize) -> usize {
+        self.0.partition_point(|end| *end < offset) + 1
+    }
 }
 
 /// Applies environment overrides: `MUSTER_HTTP__BIND` sets `http.bind`.

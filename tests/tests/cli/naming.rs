@@ -4,6 +4,7 @@ use super::{DEADLINE, check_config};
 use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
 use muster_tests::process::Process;
+use muster_tests::proxy::Proxy;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, encode, eventually};
@@ -249,9 +250,20 @@ fn apply_reports_errors_and_partial_failures() {
     prints(&node, 0, "apply services.toml", "no changes");
 
     write(&node, SERVICES);
-    let output = exits(&node, 1, "apply services.toml");
+    prints(&node, 1, "apply services.toml", "max-persistent-instances-per-namespace\nnothing was changed");
+    // A node that lacks the route for validation refuses only the change itself.
+    let older = Proxy::for_clients(node.port());
+    older.rewrite_responses(Some(|data| {
+        if data.starts_with(b"HTTP/1.1 400") {
+            data[9..12].copy_from_slice(b"404");
+        }
+    }));
+    let mut command = Command::new(binary());
+    command.args(["apply", "services.toml", "--server", &format!("http://127.0.0.1:{}/nacos", older.port())]);
+    let (status, output) = Process::start(command.current_dir(node.directory()), None).finish(DEADLINE);
+    assert!(status.code() == Some(1) && output.contains("cannot tell beforehand"), "{output}");
     for part in
-        ["failed create instance 127.0.0.5:3306", "skipped create instance 127.0.0.6", "2 of 4 changes"]
+        ["failed   create instance 127.0.0.5:3306", "skipped  create instance 127.0.0.6", "2 of 4 changes"]
     {
         assert!(output.contains(part), "{output}");
     }

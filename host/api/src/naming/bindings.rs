@@ -82,6 +82,9 @@ types! {
         pub exists: bool,
         /// Whether that check equals the compared one.
         pub stored: bool,
+        /// The number of bindings that can still be added. Releases before 0.7.0 do not report it.
+        #[serde(default)]
+        pub room: Option<usize>,
         /// Those with instances in the scope, sorted.
         pub services: Vec<ComparedService>,
     }

@@ -8,9 +8,13 @@ mod instances;
 mod node;
 mod services;
 mod state;
+mod validation;
 
 pub use muster_core::naming::{InstanceOrigin, OriginKind};
-pub use {address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*};
+pub use {
+    address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*,
+    validation::*,
+};
 
 use crate::Input;
 use crate::common::Page;
@@ -31,6 +35,7 @@ routes! {
     CreateService: Post "/v3/admin/ns/service", Write Services => String;
     UpdateService: Put "/v3/admin/ns/service", Write Services => String;
     DeleteService: Delete "/v3/admin/ns/service", Write Services => String;
+    ValidateServiceChange: Post "/v3/admin/muster/services/validate", Read Services => String;
     ListNacosServices: Get "/v3/admin/ns/service/list", Read Services => Page<ListedNacosService>;
     ListNacosSubscribers: Get "/v3/admin/ns/service/subscribers", Read Services => NacosSubscriberPage;
     ListSelectorTypes: Get "/v3/admin/ns/service/selector/types", Read Services => Vec<String>;

@@ -1,4 +1,7 @@
 //! Checks requests against the [`Quotas`](super::Quotas) before they change anything.
+//!
+//! A dry run asks about a change that follows others, which are not made yet. `pending` is the number of
+//! items that those add to the same quota, less the number that they remove.
 
 use super::Naming;
 use super::quota::{QuotaExceeded, QuotaResource, Usage};
@@ -8,16 +11,32 @@ use crate::persist::RowKey;
 use crate::validate::metadata_length;
 use std::sync::Arc;
 
+const fn one_more(stored: usize, pending: isize) -> usize {
+    stored.saturating_add_signed(pending).saturating_add(1)
+}
+
 impl Naming {
     /// Checks that `service` exists, or that the quota of its namespace allows another service.
     ///
     /// # Errors
     /// Returns [`QuotaExceeded`] if the namespace is full.
     pub fn check_service_quota(&self, service: &ServiceKey) -> Result<(), QuotaExceeded> {
+        self.check_service_quota_after(service, 0)
+    }
+
+    /// Like [`Self::check_service_quota`], after `pending` other services.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if the namespace would be full.
+    pub fn check_service_quota_after(
+        &self,
+        service: &ServiceKey,
+        pending: isize,
+    ) -> Result<(), QuotaExceeded> {
         if self.registry.services.contains_key(service) {
             return Ok(());
         }
-        let needed = self.registry.usage.namespace(service.namespace()).services + 1;
+        let needed = one_more(self.registry.usage.namespace(service.namespace()).services, pending);
         let limit = self.options.quotas.services_per_namespace;
         QuotaExceeded::check(needed, limit, "services in this namespace", "max-services-per-namespace")
     }
@@ -27,11 +46,24 @@ impl Naming {
     /// # Errors
     /// Returns [`QuotaExceeded`] if too many other clusters have settings.
     pub fn check_cluster_quota(&self, service: &ServiceKey, cluster: &str) -> Result<(), QuotaExceeded> {
+        self.check_cluster_quota_after(service, cluster, 0)
+    }
+
+    /// Like [`Self::check_cluster_quota`], after `pending` other clusters.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if too many other clusters would have settings.
+    pub fn check_cluster_quota_after(
+        &self,
+        service: &ServiceKey,
+        cluster: &str,
+        pending: isize,
+    ) -> Result<(), QuotaExceeded> {
         let stored = self.registry.metadata.get(service).map(|stored| &stored.clusters);
         if stored.is_some_and(|clusters| clusters.contains_key(cluster)) {
             return Ok(());
         }
-        let needed = stored.map_or(0, |clusters| clusters.len()) + 1;
+        let needed = one_more(stored.map_or(0, |clusters| clusters.len()), pending);
         let limit = self.options.quotas.clusters_per_service;
         QuotaExceeded::check(
             needed,
@@ -91,10 +123,14 @@ impl Naming {
     }
 
     /// Checks that the namespace quotas allow another persistent instance in `service`.
-    pub(super) fn check_persistent_quota(&self, service: &ServiceKey) -> Result<(), QuotaExceeded> {
+    pub(super) fn check_persistent_quota(
+        &self,
+        service: &ServiceKey,
+        pending: isize,
+    ) -> Result<(), QuotaExceeded> {
         self.check_service_quota(service)?;
         QuotaExceeded::check(
-            self.registry.usage.namespace(service.namespace()).persistent_instances + 1,
+            one_more(self.registry.usage.namespace(service.namespace()).persistent_instances, pending),
             self.options.quotas.persistent_instances_per_namespace,
             "persistent instances in this namespace",
             "max-persistent-instances-per-namespace",

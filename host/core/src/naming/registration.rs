@@ -32,6 +32,18 @@ pub enum RegisterError {
     Quota(#[from] QuotaExceeded),
 }
 
+/// Returns whether `instance` has no id, and selects the generator `snowflake`.
+fn needs_snowflake(instance: &Instance) -> Result<bool, RegisterError> {
+    if instance.id.is_some() {
+        return Ok(false);
+    }
+    match instance.metadata.get(KEY_ID_GENERATOR).unwrap_or("simple") {
+        "simple" => Ok(false),
+        "snowflake" => Ok(true),
+        other => Err(RegisterError::UnknownIdGenerator(other.to_owned())),
+    }
+}
+
 impl Naming {
     /// Registers the ephemeral `instance` for `client`, or renews it if nothing changed.
     ///
@@ -232,6 +244,29 @@ impl Naming {
         }
     }
 
+    /// Checks that a persistent `instance` can be registered after `pending` others in its namespace.
+    /// `is_probed` describes the check that its cluster will have by then, if that is not the current one.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] if it would be rejected.
+    pub fn admit_persistent(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+        is_probed: Option<bool>,
+        pending: isize,
+    ) -> Result<(), RegisterError> {
+        self.admit(service, false)?;
+        if is_probed.unwrap_or_else(|| !self.health_is_manual(service, &instance.cluster)) {
+            self.options.targets.check_host(&instance.ip)?;
+        }
+        let client = ClientId::address(&instance.ip, instance.port, false);
+        if self.registry.find(&client, service).and_then(|known| known.instances.first()).is_none() {
+            self.check_persistent_quota(service, pending)?;
+        }
+        needs_snowflake(instance).map(drop)
+    }
+
     /// Validates a persistent `instance` and assigns its id, so that it can be proposed.
     ///
     /// # Errors
@@ -242,13 +277,9 @@ impl Naming {
         service: &ServiceKey,
         instance: Instance,
     ) -> Result<Instance, RegisterError> {
-        self.admit(service, false)?;
-        self.admit_target(service, &instance.cluster, &instance.ip)?;
+        self.admit_persistent(service, &instance, None, 0)?;
         let client = ClientId::address(&instance.ip, instance.port, false);
         let known = self.registry.publication(&client, service).and_then(|p| p.instances.first().cloned());
-        if known.is_none() {
-            self.check_persistent_quota(service)?;
-        }
         let subject = Subject { service: self.registry.view(service), instance: &instance };
         if known.as_ref().is_none_or(|known| known.cluster != instance.cluster) {
             self.checks.end_facts(subject.service, &instance.metadata_id());
@@ -269,19 +300,13 @@ impl Naming {
         instance: Instance,
         known: Option<&Arc<Instance>>,
     ) -> Result<Instance, RegisterError> {
-        if instance.id.is_some() {
+        if !needs_snowflake(&instance)? {
             return Ok(instance);
         }
-        match instance.metadata.get(KEY_ID_GENERATOR).unwrap_or("simple") {
-            "simple" => Ok(instance),
-            "snowflake" => {
-                let suffix = format!("#{}#{}", instance.cluster, service.grouped());
-                let existing = known.and_then(|k| k.id.clone()).filter(|id| id.ends_with(&suffix));
-                let id = existing.unwrap_or_else(|| format!("{}{suffix}", self.snowflake(now)).into());
-                Ok(Instance { id: Some(id), ..instance })
-            }
-            other => Err(RegisterError::UnknownIdGenerator(other.to_owned())),
-        }
+        let suffix = format!("#{}#{}", instance.cluster, service.grouped());
+        let existing = known.and_then(|k| k.id.clone()).filter(|id| id.ends_with(&suffix));
+        let id = existing.unwrap_or_else(|| format!("{}{suffix}", self.snowflake(now)).into());
+        Ok(Instance { id: Some(id), ..instance })
     }
 
     /// Returns an id that is unique on this node: 41 bits of milliseconds and a 22-bit counter.

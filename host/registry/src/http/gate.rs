@@ -103,7 +103,7 @@ fn limited_status(head: &Parts, switches: &Switches) -> Option<StatusCode> {
 }
 
 /// Validates the naming parameters and returns the first problem. Source: Nacos `ParamCheckerFilter`.
-fn check_limits(params: &Params<'_>, limits: &ParamLimits) -> Result<(), InvalidParam> {
+pub(super) fn check_limits(params: &Params<'_>, limits: &ParamLimits) -> Result<(), InvalidParam> {
     if !limits.check {
         return Ok(());
     }

@@ -1,5 +1,6 @@
 //! `muster apply`: makes services, checks, bindings and persistent instances match a file.
 
+mod admission;
 mod bindings;
 mod plan;
 
@@ -8,6 +9,7 @@ use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
 use crate::{Failure, exit, print_line, runtime, warn};
+use admission::{Admission, admit_bindings};
 use bindings::BindingChange;
 use muster_api::naming::{MAX_COMPARISON_MILLIS, ServiceState};
 use muster_base::clock::Clock;
@@ -82,6 +84,9 @@ async fn apply(
     for (scope, check) in bindings {
         binding_changes.extend(BindingChange::plan(server, scope, check).await?);
     }
+    if !(admit_services(&plans).await? && admit_bindings(&binding_changes)?) {
+        warn("the node runs an older release, which cannot tell beforehand whether it accepts all changes");
+    }
     let all_pass = try_checks(arguments, &plans, &binding_changes).await;
 
     let mut progress = Progress { arguments, applied: 0, failure: None };
@@ -128,6 +133,24 @@ async fn apply(
     }
     plans.iter().for_each(warn_of_unused_checks);
     Ok(if arguments.exit_code && (may_lack_plugin || !all_pass) { exit::FAILED } else { exit::OK })
+}
+
+/// Checks that the node would accept every change. Returns `false` if it cannot tell.
+async fn admit_services(plans: &[ServicePlan<'_>]) -> Result<bool, Failure> {
+    let mut admission = Admission::default();
+    for ServicePlan { declared, client, changes, .. } in plans {
+        for change in changes {
+            match admission.admit(client, declared, change).await {
+                Ok(()) => {}
+                Err(failure) if failure.error.is_unknown_route() => return Ok(false),
+                Err(failure) => {
+                    let change = summarize(client, change);
+                    return Err(Failure::failed(format!("cannot {change}: {failure}\nnothing was changed")));
+                }
+            }
+        }
+    }
+    Ok(true)
 }
 
 /// Makes changes until one fails.
@@ -245,11 +268,15 @@ async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), Failure> {
     })
 }
 
-fn describe(client: &ServiceClient<'_>, change: &Change) -> String {
+fn summarize(client: &ServiceClient<'_>, change: &Change) -> String {
     let action = change.action.as_str();
     let name = change.name.as_ref().map(|name| format!("{name} of ")).unwrap_or_default();
+    format!("{action} {} {name}{}", change.kind, client.label())
+}
+
+fn describe(client: &ServiceClient<'_>, change: &Change) -> String {
     let separator = if change.details.is_empty() { "" } else { ": " };
-    format!("{action} {} {name}{}{separator}{}", change.kind, client.label(), change.details.join(", "))
+    format!("{}{separator}{}", summarize(client, change), change.details.join(", "))
 }
 
 fn report(plan: &ServicePlan<'_>, change: &Change, status: &str) -> Value {

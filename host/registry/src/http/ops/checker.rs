@@ -11,7 +11,7 @@ use muster_api::naming::{CheckType, HealthChecker};
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
-use muster_core::service::{CheckerSettings, NO_CHECKER};
+use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
 use muster_wasm::{PluginHost, SettingsChange};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -22,8 +22,6 @@ pub(crate) const REDACTED: &str = "******";
 const MYSQL_PASSWORD_KEY: &str = "pwd";
 /// The request headers of the HTTP checker, in Nacos's own field.
 const HEADERS: &str = "headers";
-/// Maximum size of a checker's JSON, which is passed to every probe.
-const MAX_CHECKER_BYTES: usize = 16 << 10;
 
 /// Why a checker was rejected.
 #[derive(Debug)]
@@ -156,7 +154,7 @@ fn read(text: &str) -> Result<CheckerSettings, ApiError> {
         ApiError::illegal(format!("healthChecker must be a JSON object with a type: {reason}"))
     };
     if text.len() > MAX_CHECKER_BYTES {
-        return Err(bad(&format!("it is larger than {MAX_CHECKER_BYTES} bytes")));
+        return Err(ApiError::illegal(format!("healthChecker: {CheckerTooLarge}")));
     }
     let fields: Map<String, Value> = serde_json::from_str(text).map_err(|error| bad(&error.to_string()))?;
     let mut kind = None;
@@ -301,7 +299,8 @@ mod tests {
     #[test]
     fn checker_without_a_type_is_rejected_instead_of_disabled() {
         let long = format!(r#"{{"type":"HTTP","headers":"{}"}}"#, "a:b|".repeat(MAX_CHECKER_BYTES / 4));
-        for bad in ["{}", r#"{"type":""}"#, r#"{"type":1}"#, "[]", "TCP", &long] {
+        assert!(read(&long).unwrap_err().text().contains("the check is too large"));
+        for bad in ["{}", r#"{"type":""}"#, r#"{"type":1}"#, "[]", "TCP"] {
             assert!(read(bad).unwrap_err().text().starts_with("healthChecker must be"), "{bad}");
         }
     }

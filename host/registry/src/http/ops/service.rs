@@ -37,7 +37,8 @@ pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     Ok(done(call))
 }
 
-fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
+/// Validates the settings of a service, and separates them from its name.
+pub(crate) fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
     let ServiceForm { service, protect_threshold, metadata, selector, ephemeral } = form;
     for key in [KEY_FACTS, KEY_METRICS] {
         let names = facts::split(metadata.get(key).unwrap_or_default());

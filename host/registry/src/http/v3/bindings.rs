@@ -98,6 +98,7 @@ async fn parse(
 
 async fn compare(call: &Call<'_>, request: CompareCheckBinding) -> Result<BindingComparison, ApiError> {
     let check = parse(call, &request.scope, request.check).await?;
+    make_room(&call.app.published().check_rules(), &request.scope)?;
     comparison::run(call, &request.scope, &check, request.time_limit_millis).await
 }
 

@@ -5,7 +5,7 @@ use crate::http::error::ApiError;
 use futures_util::{FutureExt, StreamExt, stream};
 use muster_api::naming::{BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, format_address};
 use muster_core::ServiceKey;
-use muster_core::check_binding::{BindingScope, BoundCheck, StoredBinding};
+use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
 use muster_core::health::CheckRules;
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::CoveredInstance;
@@ -32,9 +32,11 @@ pub(super) async fn run(
     let deadline = tokio::time::sleep(Duration::from_millis(time_limit));
     let current = call.app.published().check_rules();
     let row = StoredBinding::next(current.binding(scope), scope.clone(), Some(check.clone()));
+    let bound = current.bindings().iter().filter(|binding| binding.stored.check.is_some()).count();
     let mut result = BindingComparison {
         exists: row.previous.is_some(),
         stored: row.previous == row.check,
+        room: Some(MAX_CHECK_BINDINGS.saturating_sub(bound)),
         services: Vec::new(),
     };
     let rules = Arc::new(CheckRules::clone(&current).with_binding(&scope.id(), Some(row)));

@@ -16,6 +16,7 @@ pub(super) mod seeds;
 mod service_state;
 mod services;
 mod test_check;
+mod validation;
 
 use super::error::ErrorFormat;
 use super::router::{ApiVersion, HttpRoutes, RouteFamily, Table};
@@ -38,6 +39,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     service_state::routes(table);
     services::routes(table);
     test_check::routes(table);
+    validation::routes(table);
     clients::routes(table);
 }
 

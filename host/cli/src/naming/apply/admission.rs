@@ -1,0 +1,85 @@
+//! Finds the changes that the node would refuse, before the first is made.
+
+use super::bindings::BindingChange;
+use super::plan::{Action, Change};
+use crate::Failure;
+use muster_api::naming::{ServiceChangeKind, ValidateServiceChange};
+use muster_command::node_error::RequestFailure;
+use muster_command::service_client::{Request, ServiceClient};
+use muster_core::check_binding::MAX_CHECK_BINDINGS;
+use muster_settings::declaration::DeclaredService;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// What the changes so far add to the node's quotas, by the kind of item and the place where it counts.
+#[derive(Default)]
+pub(super) struct Admission<'a> {
+    pending: BTreeMap<(&'static str, [&'a str; 3]), i32>,
+}
+
+impl<'a> Admission<'a> {
+    /// Asks whether the node would accept `change` after those that were passed before it.
+    pub(super) async fn admit(
+        &mut self,
+        client: &ServiceClient<'_>,
+        declared: &'a DeclaredService,
+        change: &Change,
+    ) -> Result<(), RequestFailure> {
+        let key = &declared.key;
+        let place = match change.kind {
+            "check" => [key.namespace(), key.group(), key.name()],
+            _ => [key.namespace(), "", ""],
+        };
+        let pending = self.pending.entry((change.kind, place)).or_default();
+        let request = validation(client, declared, &change.request, *pending);
+        *pending += match change.action {
+            Action::Create => 1,
+            Action::Update => 0,
+            Action::Delete => -1,
+        };
+        client.server.send(&request, |request| request.read_only()).await.map(drop)
+    }
+}
+
+fn validation(
+    client: &ServiceClient<'_>,
+    declared: &DeclaredService,
+    request: &Request,
+    pending: i32,
+) -> ValidateServiceChange {
+    use ServiceChangeKind::{Check, Instance, Override, Removal, Service};
+    let (kind, instance, metadata) = match request {
+        Request::SaveService { state, .. } => (Service, None, json!(state.metadata)),
+        Request::ReplaceCheck { check, .. } => (Check, None, json!(check.metadata)),
+        Request::Register { instance, .. } => (Instance, Some(instance), json!(instance.values.metadata)),
+        Request::Patch { instance, metadata, .. } => (Override, Some(instance), json!(metadata)),
+        _ => (Removal, None, json!({})),
+    };
+    let cluster = match request {
+        Request::ReplaceCheck { cluster, .. } => Some(cluster),
+        _ => instance.map(|instance| &instance.cluster_name),
+    };
+    let check = cluster.and_then(|cluster| declared.checks.get(cluster));
+    ValidateServiceChange {
+        service: client.service(),
+        kind,
+        cluster_name: cluster.cloned(),
+        ip: instance.map(|instance| instance.ip.clone()),
+        port: instance.map(|instance| instance.port),
+        metadata: Some(metadata.to_string()),
+        check_type: check.map(|check| check.checker.kind.clone()),
+        pending: Some(pending),
+    }
+}
+
+/// Checks that the node has room for the new bindings. Returns `false` if it cannot tell.
+pub(super) fn admit_bindings(changes: &[BindingChange]) -> Result<bool, Failure> {
+    let added = changes.iter().filter(|change| change.action == Action::Create).count();
+    match changes.iter().find_map(|change| change.room) {
+        Some(room) if added > room => Err(Failure::failed(format!(
+            "too many bindings: the file adds {added}, but there is room for {room} of {MAX_CHECK_BINDINGS}; \
+             see `muster check list` and `muster check unbind`\nnothing was changed"
+        ))),
+        room => Ok(room.is_some() || added == 0),
+    }
+}
