@@ -121,7 +121,8 @@ struct State {
     writable: Option<String>,
     /// The node that gets the requests without a replaced response.
     backend: Option<Http>,
-    is_down: bool,
+    /// The status of all responses, during an outage.
+    failure: Option<u16>,
     logins: usize,
     /// The path whose next request finds the token expired.
     expires_at: Option<String>,
@@ -157,7 +158,7 @@ impl MockNacos {
             overrides: HashMap::new(),
             writable: None,
             backend: None,
-            is_down: false,
+            failure: None,
             logins: 0,
             expires_at: None,
             is_expired: false,
@@ -197,6 +198,12 @@ impl MockNacos {
         self.state().overrides.insert((path.to_owned(), query.to_owned()), (status, body.to_owned()));
     }
 
+    /// Undoes [`Self::respond`].
+    pub fn restore(&self, target: &str) {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        self.state().overrides.remove(&(path.to_owned(), query.to_owned()));
+    }
+
     /// Lets writes at `path` succeed without any effect. They count as requests `METHOD TARGET BODY`.
     pub fn accept_writes(&self, path: &str) {
         self.state().writable = Some(path.to_owned());
@@ -209,7 +216,12 @@ impl MockNacos {
 
     /// Begins or ends an outage.
     pub fn set_down(&self, is_down: bool) {
-        self.state().is_down = is_down;
+        self.state().failure = is_down.then_some(503);
+    }
+
+    /// Answers every request with `status` from now on.
+    pub fn fail_with(&self, status: u16) {
+        self.state().failure = Some(status);
     }
 
     /// Lets the token expire just before the next request for `path`.
@@ -243,8 +255,8 @@ impl State {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let path = path.strip_prefix("/nacos").unwrap_or_default();
         let recording = &self.recording;
-        if self.is_down {
-            return (503, String::new());
+        if let Some(status) = self.failure {
+            return (status, String::new());
         }
         if (method, path) == ("POST", "/v1/auth/users/login") {
             if body != format!("username=nacos&password={PASSWORD}") {

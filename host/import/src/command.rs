@@ -72,7 +72,11 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
     }
     let link = LinkStart::new(arguments).await?;
     let has_first_copy = link.as_ref().is_none_or(LinkStart::has_first_copy);
-    let records = source.read(Selection { configs: has_first_copy, ..selection.clone() });
+    // One service must not keep a link from resuming. Its rounds report the service.
+    let skip_unreadable_services =
+        arguments.follow && link.as_ref().is_some_and(|link| link.resumed.is_some());
+    let records =
+        source.read(Selection { configs: has_first_copy, skip_unreadable_services, ..selection.clone() });
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
     if !has_first_copy {
         plan.cancel();

@@ -70,7 +70,7 @@ pub(super) async fn connect(arguments: &ImportArgs) -> Result<Option<Server>, Fa
     if !(arguments.two_way && arguments.follow) {
         return Ok(Some(Server::connect(options).await?));
     }
-    let error = match connect_when_ready(&options).await {
+    let error = match Server::connect_when_ready(&options).await {
         Ok(server) => return Ok(Some(server)),
         Err(error) => error,
     };
@@ -78,12 +78,6 @@ pub(super) async fn connect(arguments: &ImportArgs) -> Result<Option<Server>, Fa
     let Some(start @ LinkStart { resumed: Some(migration), .. }) = &start else { return Err(error.into()) };
     let lease = start.acquire(arguments, &migration.namespaces).await?;
     lease.hold(Box::pin(wait_for_source(arguments, &options, &lease, error))).await
-}
-
-async fn connect_when_ready(options: &ServerOptions) -> Result<Server, Error> {
-    let server = Server::connect(options.clone()).await?;
-    server.ensure_ready().await?;
-    Ok(server)
 }
 
 /// Retries after `error`, which `muster migration status` shows meanwhile.
@@ -111,7 +105,7 @@ async fn wait_for_source(
             reported = Some(error);
         }
         sleep(arguments.interval).await;
-        error = match connect_when_ready(options).await {
+        error = match Server::connect_when_ready(options).await {
             Ok(server) => return Ok(server),
             Err(error) => error,
         };

@@ -6,7 +6,8 @@ use muster_api::migration::{
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::output::OutputArgs;
-use muster_command::{Failure, exit, print_line, runtime};
+use muster_command::service_client::ServiceClient;
+use muster_command::{Failure, exit, print_line, runtime, warn};
 use muster_core::ids::ServiceKey;
 use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
 use std::time::Duration;
@@ -18,6 +19,8 @@ const LAG_TOLERANCE: Duration = Duration::from_secs(1);
 /// Time in which the link tries to write a changed instance. It waits up to 1 s for Nacos to list the last
 /// write, and up to 3 s for a pause in the requests for that address.
 const COPY_TIME: Duration = Duration::from_secs(5);
+/// Begins the one finding about the services that Nacos fails to return.
+pub(crate) const UNREADABLE: &str = "unreadable in Nacos: ";
 const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
 
 /// A registry, as an argument.
@@ -288,6 +291,7 @@ async fn fault_in(
         }
     }
     for (service, address) in instances {
+        warn_if_persistent(server, service, address).await?;
         if let Some(fault) = wait_for_copy(server, service, address, changed).await? {
             return Ok(Some(format!(
                 "{fault}. An administrator finds the cause with `muster migration status`"
@@ -295,6 +299,23 @@ async fn fault_in(
         }
     }
     Ok(None)
+}
+
+/// Warns that the change to a persistent instance stays on Muster, if a migration links its namespace.
+/// That is no failure, because Nacos may lack the instance or have the change already.
+async fn warn_if_persistent(server: &NodeClient, service: &ServiceKey, address: &str) -> Result<(), Failure> {
+    let namespace_id = Some(service.namespace().to_owned());
+    let request = GetLinkState { namespace_id, group_name: None, service_name: None, address: None };
+    let is_linked = server.call(&request).await?.data.copying.is_some();
+    let client = ServiceClient { server, key: service.clone() };
+    if is_linked && client.state().await?.is_some_and(|state| !state.ephemeral) {
+        warn(format!(
+            "{address} in {} is persistent, so the link does not copy this change. If Nacos lists the \
+             instance, make the same change there",
+            client.label()
+        ));
+    }
+    Ok(())
 }
 
 /// Waits until the link reports on an instance that has `changed`, and returns the fault, if any. A link that
@@ -363,7 +384,11 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
     };
     let conflicts = (summary.conflicts > 0)
         .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
-    [link, seeds, conflicts].into_iter().flatten().collect()
+    // The number of providers may be too low then.
+    let mut differences = migration.findings.iter().flat_map(|findings| &findings.differences);
+    let unreadable =
+        differences.find(|item| item.starts_with(UNREADABLE)).map(|item| escape::line(item).to_string());
+    [link, unreadable, seeds, conflicts].into_iter().flatten().collect()
 }
 
 /// Makes Muster writable, and returns the state after a round of the link that began since.

@@ -1,5 +1,6 @@
 //! Command-line tests: settings validation, probes and plugin commands.
 
+mod apply_limits;
 mod approval;
 mod bindings;
 mod config;
@@ -13,6 +14,7 @@ mod import;
 mod import_instances;
 mod import_losses;
 mod import_sources;
+mod link_faults;
 mod migration;
 mod migration_random;
 mod namespaces;
@@ -21,6 +23,7 @@ mod output;
 mod packaging;
 mod probe_run;
 mod relaxed_names;
+mod roles;
 mod rules;
 mod secrets;
 mod signals;

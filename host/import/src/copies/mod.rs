@@ -89,7 +89,14 @@ async fn probe(source: &Server, selection: &Selection) -> Result<bool, crate::so
         ephemeral: true,
         metadata: BTreeMap::new(),
     };
-    source.beat(&instance).await
+    // A failure selects the next server, if there is one.
+    let mut tried = BTreeSet::from([source.current_url()]);
+    loop {
+        let outcome = source.beat(&instance).await;
+        if outcome.is_ok() || !tried.insert(source.current_url()) {
+            return outcome;
+        }
+    }
 }
 
 /// Adds to the plan what a two-way link writes to Nacos, now or once the providers of `remote` have moved.
@@ -199,10 +206,11 @@ impl Copies {
         all
     }
 
-    /// Takes a complete reading of Nacos that began at `started`.
+    /// Takes a reading of Nacos that began at `started`, and is complete but for the unreadable services.
     pub(super) fn take_listing<'a>(
         &mut self,
         listing: impl Iterator<Item = (&'a ServiceName, Vec<&'a Instance>)>,
+        is_unreadable: impl Fn(&ServiceName) -> bool,
         bases: Option<&ServiceBases>,
         started: Millis,
     ) {
@@ -213,7 +221,7 @@ impl Copies {
             }
         }
         let before = std::mem::take(&mut self.unmatched);
-        for (name, service) in &mut self.services {
+        for (name, service) in self.services.iter_mut().filter(|(name, _)| !is_unreadable(name)) {
             let mut listed = listing.remove(name).unwrap_or_default();
             let base = bases.and_then(|bases| bases.get(name));
             // An instance with a base came from Nacos, and the link deletes it or lists its removal.

@@ -1,12 +1,13 @@
 //! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
 
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop};
-use crate::entry::{Entry, EntryId, Seen};
+use crate::entry::{Entry, EntryId, Item, Seen};
 use crate::plan::lacks_holder;
 use crate::report::reason;
 use crate::source::{Error, Record, Selection, Source};
 use crate::target::{Batcher, Mode};
 use crate::{bases, roles};
+use muster_api::import_items::ConfigItem;
 use muster_core::import::{ImportResult, ImportStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,6 +95,13 @@ impl Follower<'_> {
             }
         }
         for id in absent.iter().rev() {
+            // A namespace is never deleted, because it may be in use on Muster.
+            if let EntryId::Namespace(namespace) = id
+                && self.has_namespace(namespace).await?
+            {
+                found.differences.push(format!("{} {REMOVED_IN_NACOS}", id.label()));
+                continue;
+            }
             let mut is_gone = true;
             for (entry, result) in Batcher::new(self.server, Mode::Compare).send_all(id.deletion()).await? {
                 is_gone = self.settle_account(&entry, result, true, is_following, &mut found).await?;
@@ -103,6 +111,14 @@ impl Follower<'_> {
             }
         }
         Ok(found)
+    }
+
+    /// Returns whether the namespace `id` is created on Muster.
+    async fn has_namespace(&self, id: &str) -> Result<bool, Stop> {
+        let item = ConfigItem::Namespace { id: id.into(), name: id.into(), description: String::new() };
+        let entry = Entry { id: EntryId::Namespace(id.into()), item: Item::Config(item) };
+        let compared = Batcher::new(self.server, Mode::Compare).send_all([entry]).await?;
+        Ok(compared.iter().any(|(_, result)| result.status == ImportStatus::Unchanged))
     }
 
     /// Writes `entry` if the `result` of its comparison calls for that.

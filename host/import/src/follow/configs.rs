@@ -16,6 +16,7 @@ use muster_core::config::{BETA, ConfigKey, Md5};
 use muster_core::import::ImportStatus;
 use muster_core::migration::MigrationSide;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -59,7 +60,7 @@ impl Follower<'_> {
     ) -> Result<(), Failure> {
         let mut lane = ConfigLane { entries, accounts, ..ConfigLane::default() };
         let mut link = self.lease.map(|lease| ConfigLink::new(lease, &lane.entries));
-        while self.finish_round(Lane::Configs, self.copy_configs(&mut lane, link.as_mut()).await).await? {
+        while self.run_round(Lane::Configs, pin!(self.copy_configs(&mut lane, link.as_mut()))).await? {
             sleep((lane.listing_time * LISTING_PAUSE_FACTOR).saturating_sub(self.interval)).await;
             lane.round += 1;
         }

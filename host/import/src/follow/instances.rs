@@ -51,7 +51,7 @@ impl InstanceLink {
         started: Millis,
     ) -> Vec<Instance> {
         let mut copies = self.copies.borrow_mut();
-        copies.take_listing(cache.instances(), bases, started);
+        copies.take_listing(cache.instances(), |name| cache.is_unreadable(name), bases, started);
         copies.mislabelled()
     }
 

@@ -41,8 +41,8 @@ enum Stop {
     Repointed,
     /// Muster refuses the credential. Retrying would hide that from the service manager.
     Denied(Failure),
-    /// The source refuses the login. Nacos also does so after a start, until it has loaded its users.
-    LoginRefused(Failure),
+    /// The source cannot be read.
+    Source(Error),
     Failed(Failure),
 }
 
@@ -98,15 +98,30 @@ impl Follower<'_> {
         }
     }
 
-    /// Reports a round and waits for the next. Returns whether to go on.
-    async fn finish_round(&self, lane: Lane, outcome: Result<(), Stop>) -> Result<bool, Failure> {
-        let refused_for =
-            self.status.borrow_mut().track_refusal(lane, matches!(outcome, Err(Stop::LoginRefused(_))));
+    /// Runs a round, reports it and waits for the next. Returns whether to go on.
+    async fn run_round(
+        &self,
+        lane: Lane,
+        round: impl Future<Output = Result<(), Stop>>,
+    ) -> Result<bool, Failure> {
+        let position = self.source.current_url();
+        let outcome = round.await;
+        if outcome.is_ok() && self.source.current_url() > 0 {
+            let origin = self.source.current_origin();
+            self.warn(format!("using {origin}, because the server before it has failed"));
+        }
+        // Nacos also refuses logins after a start, until it has loaded its users.
+        let is_refused = matches!(outcome, Err(Stop::Source(Error::Login { status: 401 | 403, .. })));
+        let is_locked_out = self.status.borrow_mut().track_refusal(lane, is_refused) >= self.refill_time;
         let failure = match outcome {
             Err(Stop::Repointed) => return Ok(false),
             Err(Stop::Denied(failure)) => return Err(failure),
-            Err(Stop::LoginRefused(failure)) if refused_for >= self.refill_time => return Err(failure),
-            Err(Stop::Failed(failure) | Stop::LoginRefused(failure)) => Some(failure.to_string()),
+            Err(Stop::Source(error)) if is_locked_out => return Err(error.into()),
+            Err(Stop::Source(error)) => {
+                self.source.leave_url(position, &error);
+                Some(error.to_string())
+            }
+            Err(Stop::Failed(failure)) => Some(failure.to_string()),
             Ok(()) => None,
         };
         self.status.borrow_mut().end_round(lane, failure);
@@ -174,10 +189,7 @@ impl Follower<'_> {
         if self.guard.is_target(self.source.current_url()).await {
             return Err(Stop::Repointed);
         }
-        read.map_err(|error| match error {
-            Error::Login { status: 401 | 403, .. } => Stop::LoginRefused(Failure::failed(error)),
-            _ => Stop::Failed(Failure::failed(error)),
-        })
+        read.map_err(Stop::Source)
     }
 }
 

@@ -4,6 +4,7 @@ use super::instances::InstanceLink;
 use super::refill::Refill;
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
 use crate::bases::{self, ServiceBases};
+use crate::migration::UNREADABLE;
 use crate::report::Report;
 use crate::seeds::{self, Seeder};
 use crate::services::{self, DurableService, PartId, SourceServices};
@@ -13,6 +14,8 @@ use muster_command::Failure;
 use muster_core::import::ImportStatus;
 use muster_core::migration::MigrationSide;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Number of services whose durable parts a round reads back from Muster.
@@ -34,22 +37,20 @@ struct ServiceLane {
 
 impl Follower<'_> {
     pub(super) async fn follow_services(&self, bases: Option<ServiceBases>) -> Result<(), Failure> {
+        let refill_time = if self.is_two_way { self.refill_time } else { Duration::ZERO };
         let mut lane = ServiceLane {
             previous: bases.clone().unwrap_or_default(),
             bases,
             differences: BTreeMap::new(),
             seeder: Seeder::new(self.is_two_way, self.interval),
             cache: ServiceCache::default(),
-            refill: Refill::new(self.follows_outage),
+            refill: Refill::new(refill_time, self.follows_outage),
             rounds: 0,
         };
         let link = (self.is_two_way && self.source.has_naming())
             .then(|| InstanceLink::new(self.guard.target_id.clone()));
         let rounds = async {
-            while self
-                .finish_round(Lane::Services, self.copy_services(&mut lane, link.as_ref()).await)
-                .await?
-            {}
+            while self.run_round(Lane::Services, pin!(self.copy_services(&mut lane, link.as_ref()))).await? {}
             Ok(())
         };
         match &link {
@@ -69,14 +70,15 @@ impl Follower<'_> {
     ) -> Result<SourceServices, Stop> {
         let ServiceLane { bases, cache, refill, .. } = lane;
         let started = link.map(InstanceLink::now);
-        let read = self.accept(cache.refresh(self.source, &self.selection).await).await;
+        refill.begin_reading(Instant::now());
+        let read = cache.refresh(self.source, &self.selection).await;
         if let Some(link) = link {
             refill.forget(|instance| link.is_registered(instance));
         }
         if read.is_err() {
-            refill.lose_sight();
+            refill.lose_sight(cache.is_outage(self.source).await);
         }
-        read?;
+        self.accept(read).await?;
         let mislabelled =
             link.zip(started).map(|(link, started)| link.take_listing(cache, bases.as_ref(), started));
         let mut services = SourceServices::default();
@@ -87,21 +89,23 @@ impl Follower<'_> {
                 self.leave_out(Lane::Services, notice.to_string());
             }
         }
-        if link.is_some() {
-            // The node itself keeps the instances of the services that Nacos does not list yet.
-            for name in services.0.keys() {
-                if refill.lacks(name) {
-                    refill.restore(name.clone(), seeds::read_copied(self.server, name).await?);
-                }
+        // The node itself keeps the instances of the services that Nacos does not list yet.
+        let lacks_history = refill.lacks_history;
+        for name in services.0.keys().filter(|_| lacks_history).chain(cache.unreadable_services()) {
+            if !refill.knows(name) {
+                refill.restore(name.clone(), seeds::read_copied(self.server, name).await?);
             }
-            let unseen = refill.complete(&mut services, Instant::now(), self.refill_time);
-            if unseen > 0 {
-                let item = format!(
-                    "instances that Nacos has not listed since its outage, and that Muster keeps for now: \
-                     {unseen}"
-                );
-                self.list_difference(Lane::Services, item);
-            }
+        }
+        let unseen = refill.complete(&mut services, |name| cache.is_unreadable(name), Instant::now());
+        if unseen > 0 {
+            let item = format!(
+                "instances that Nacos has not listed since its outage, and that Muster keeps for now: \
+                 {unseen}"
+            );
+            self.list_difference(Lane::Services, item);
+        }
+        if let Some(unreadable) = cache.describe_unreadable() {
+            self.leave_out(Lane::Services, format!("{UNREADABLE}{unreadable}"));
         }
         Ok(services)
     }
@@ -118,7 +122,7 @@ impl Follower<'_> {
         let previous = std::mem::replace(&mut lane.previous, listed.clone());
         // What Nacos lacks just after an outage does not count as removed.
         let previous = if lane.refill.lacks_history { bases.clone() } else { previous };
-        let written = self.write_services(listed, previous, bases).await;
+        let written = self.write_services(listed, previous, bases, &lane.cache).await;
         if let Some(lease) = self.lease {
             bases::store_services(lease, bases).await?;
             self.read_back(bases, lane.rounds, &mut lane.differences).await?;
@@ -169,6 +173,7 @@ impl Follower<'_> {
         listed: ServiceBases,
         previous: ServiceBases,
         bases: &mut ServiceBases,
+        cache: &ServiceCache,
     ) -> Result<(), Failure> {
         // Read after the listing, so that a removal that follows a switch is never copied.
         let is_muster_writable =
@@ -186,7 +191,8 @@ impl Follower<'_> {
             let blank = || DurableService { ephemeral: base.ephemeral, ..DurableService::default() };
             wanted.entry(name.clone()).or_insert_with(blank);
         }
-        for (name, service) in wanted.iter_mut().filter(|(name, _)| self.is_followed(name)) {
+        wanted.retain(|name, _| self.is_followed(name) && !cache.is_unreadable(name));
+        for (name, service) in &mut wanted {
             let base = bases.entry(name.clone()).or_default();
             // Nacos 2 does not show that a service is persistent once its last instance is gone.
             service.ephemeral &= !base.has_instances();

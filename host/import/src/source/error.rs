@@ -44,6 +44,14 @@ pub enum Error {
         /// Description of the error.
         reason: String,
     },
+    /// No server responded, or each that was tried reported a fault of its own.
+    #[error("{request} failed at the source: {reason}")]
+    Unavailable {
+        /// Method, path and query.
+        request: String,
+        /// Description of the error.
+        reason: String,
+    },
     /// The server refused the parameters of a request.
     #[error("{request} failed at the source: {reason}")]
     BadRequest {

@@ -18,6 +18,8 @@ pub struct Selection {
     pub history_since: Option<Millis>,
     /// Leave out what [`is_dubbo_metadata`] matches.
     pub skip_dubbo_metadata: bool,
+    /// Leave out a service that a running server fails to return, instead of failing.
+    pub skip_unreadable_services: bool,
     /// Ids of the namespaces to read. Empty means all.
     pub namespaces: Vec<String>,
 }
@@ -30,6 +32,7 @@ impl Default for Selection {
             naming: true,
             history_since: None,
             skip_dubbo_metadata: false,
+            skip_unreadable_services: false,
             namespaces: Vec::new(),
         }
     }

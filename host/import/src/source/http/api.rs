@@ -60,8 +60,8 @@ impl Api {
                         (true, "3".to_owned(), false, String::new())
                     }
                     Err(error) => {
-                        // Nacos responds so while it starts, and a proxy while Nacos is down.
-                        if matches!(reply.status.as_u16(), 502..=504) {
+                        // Nacos responds so while it starts or fails, and a proxy while Nacos is down.
+                        if matches!(error, Error::Unavailable { .. }) {
                             outage = Some(error);
                         }
                         statuses.push(format!(

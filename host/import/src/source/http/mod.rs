@@ -10,6 +10,7 @@ mod paging;
 mod pass;
 mod publications;
 mod registrations;
+mod servers;
 mod service_cache;
 mod session;
 mod verify;
@@ -36,7 +37,6 @@ use session::Session;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// Connection options for a server.
 #[derive(Clone, Debug, Default)]
@@ -76,16 +76,48 @@ impl Server {
     /// # Errors
     /// Returns an error if the server cannot be reached, is not a Nacos, or rejects the login.
     pub async fn connect(options: ServerOptions) -> Result<Self, Error> {
-        let ServerOptions { urls, login, ca, cert } = options;
-        let session = Session::new(&urls, login, ca.as_deref(), cert.as_deref())?;
-        Ok(Self(Arc::new(Api::connect(session).await?)))
+        Self::connect_to_any(&options, false).await
     }
 
-    /// Checks that the server lists services. After a start, Nacos reports its version before it does.
+    /// Like [`Self::connect`], for a server that lists services.
+    /// After a start, Nacos reports its version before it does.
     ///
     /// # Errors
-    /// Returns an error if the listing fails.
-    pub async fn ensure_ready(&self) -> Result<(), Error> {
+    /// Also returns an error if the listing fails.
+    pub async fn connect_when_ready(options: &ServerOptions) -> Result<Self, Error> {
+        Self::connect_to_any(options, true).await
+    }
+
+    async fn connect_to_any(options: &ServerOptions, must_be_ready: bool) -> Result<Self, Error> {
+        let mut outcome = Self::connect_to(options, 0, must_be_ready).await;
+        for position in 1..options.urls.len() {
+            if matches!(outcome, Ok(_) | Err(Error::Unavailable { .. })) {
+                break;
+            }
+            let next = Self::connect_to(options, position, must_be_ready).await;
+            // A link does not wait after `Error::Options`, so any other error takes precedence.
+            if !matches!(next, Err(Error::Options(_))) {
+                outcome = next;
+            }
+        }
+        outcome
+    }
+
+    async fn connect_to(
+        options: &ServerOptions,
+        position: usize,
+        must_be_ready: bool,
+    ) -> Result<Self, Error> {
+        let ServerOptions { urls, login, ca, cert } = options;
+        let session = Session::new(urls, position, login.clone(), ca.as_deref(), cert.as_deref())?;
+        let server = Self(Arc::new(Api::connect(session).await?));
+        if must_be_ready {
+            server.ensure_ready().await?;
+        }
+        Ok(server)
+    }
+
+    async fn ensure_ready(&self) -> Result<(), Error> {
         if !self.has_naming() {
             return Ok(());
         }
@@ -98,7 +130,19 @@ impl Server {
 
     /// Returns the position of the URL that gets the requests.
     pub fn current_url(&self) -> usize {
-        self.0.session.current.load(Ordering::Relaxed)
+        self.0.session.servers.current()
+    }
+
+    /// Returns `SCHEME://HOST[:PORT]` of that URL.
+    pub fn current_origin(&self) -> &str {
+        self.0.session.servers.origin(self.current_url())
+    }
+
+    /// Moves on from the URL at `position`, unless `error` shows that the others would do no better.
+    pub fn leave_url(&self, position: usize, error: &Error) {
+        if !matches!(error, Error::Unavailable { .. } | Error::BadRequest { .. }) {
+            self.0.session.servers.leave(position);
+        }
     }
 
     /// Returns the version that the server reports.

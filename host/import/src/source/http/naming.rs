@@ -2,6 +2,7 @@
 //! protection threshold.
 
 use super::api::{Api, PAGE_SIZE, text};
+use super::servers::NOT_FOUND_SUFFIX;
 use super::session::Reply;
 use crate::source::error::Error;
 use crate::source::notice::NoticeKind;
@@ -38,7 +39,7 @@ impl ServiceDetail {
 /// Returns whether a reply says that the service or cluster does not exist. The status varies by version.
 fn is_gone(reply: &Reply) -> bool {
     matches!(reply.status.as_u16(), 400 | 404 | 500)
-        && (reply.code() == Some(21008) || reply.message.contains(" is not found!"))
+        && (reply.code() == Some(21008) || reply.message.contains(NOT_FOUND_SUFFIX))
 }
 
 /// Flattens an object to strings, without its nulls.
@@ -152,6 +153,25 @@ impl Api {
         };
         let path = self.pick("/v1/ns/catalog/services", "/v3/admin/ns/service/list");
         Ok(self.list(path, &query, PAGE_SIZE, &read).await?.into_keys().collect())
+    }
+
+    /// Returns whether the server lists the services of any of `namespaces`.
+    /// After an error, that tells a single failure from an outage.
+    pub(super) async fn lists_services(&self, namespaces: &[String]) -> bool {
+        let path = self.pick("/v1/ns/catalog/services", "/v3/admin/ns/service/list");
+        for id in namespaces {
+            let query = [
+                ("namespaceId", id.as_str()),
+                ("withInstances", "false"),
+                ("pageNo", "1"),
+                ("pageSize", "1"),
+            ];
+            let Ok(reply) = self.session.get(path, &query).await else { return false };
+            if reply.read(|page| page.is_object().then_some(())).is_ok() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the instances of all services of a namespace from one request, or `None` if the server cannot.

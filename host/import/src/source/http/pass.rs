@@ -196,9 +196,14 @@ impl Pass<'_> {
 
     async fn services(&mut self, namespace: &str) -> Result<(), Error> {
         let api = self.api;
+        let may_skip = self.selection.skip_unreadable_services;
         let mut services = Prefetch::new(api.service_names(namespace).await?.into_iter().map(|name| {
             let api = Arc::clone(api);
-            async move { api.service(&name).await }
+            async move {
+                let read = api.service(&name).await;
+                let is_skipped = may_skip && read.is_err() && api.lists_services(&[name.namespace]).await;
+                if is_skipped { Ok(None) } else { read }
+            }
         }));
         while let Some(detail) = services.next().await? {
             let Some(detail) = detail else { continue };

@@ -5,6 +5,7 @@
 //! comes.
 
 use super::Server;
+use super::api::Api;
 use super::naming::ServiceDetail;
 use crate::source::error::Error;
 use crate::source::notice::Notice;
@@ -29,6 +30,11 @@ pub struct ServiceCache {
     services: BTreeMap<ServiceName, (u64, ServiceDetail)>,
     namespaces: BTreeSet<String>,
     readings: u64,
+    /// The namespaces of the last reading.
+    followed: Vec<String>,
+    /// What that reading could not read, although the server was up.
+    unreadable_namespaces: BTreeMap<String, Error>,
+    unreadable_services: BTreeMap<ServiceName, Error>,
 }
 
 impl std::fmt::Debug for ServiceCache {
@@ -51,48 +57,103 @@ fn is_current(detail: &ServiceDetail, overview: &[Instance]) -> bool {
     sorted(known.into_iter().flatten()) == sorted(listed.into_iter().flatten())
 }
 
+/// Fails with the error of `read` during an outage. Otherwise returns `read`, whose error is about one item.
+async fn unless_down<T>(
+    api: &Api,
+    namespaces: &[String],
+    read: Result<T, Error>,
+) -> Result<Result<T, Error>, Error> {
+    if read.is_err() && !api.lists_services(namespaces).await { read.map(Ok) } else { Ok(read) }
+}
+
 impl ServiceCache {
-    /// Brings the services of the selected namespaces up to date.
+    /// Brings the services of the selected namespaces up to date, except for the
+    /// [unreadable](Self::is_unreadable) ones.
     ///
     /// # Errors
-    /// Returns an error if a request fails. The content is then incomplete.
+    /// Returns an error if the services cannot be listed. The content is then incomplete.
     pub async fn refresh(&mut self, server: &Server, selection: &Selection) -> Result<(), Error> {
-        let api = &server.0;
-        let mut names = BTreeSet::new();
-        let mut changed = Vec::new();
-        for namespace in self.namespaces(server, selection).await? {
-            let Some(overview) = api.overview(&namespace).await? else {
-                let all = api.service_names(&namespace).await?;
-                changed.extend(all.iter().cloned());
-                names.extend(all);
-                continue;
-            };
-            for (name, instances) in overview {
-                if !self.services.get(&name).is_some_and(|(_, detail)| is_current(detail, &instances)) {
-                    changed.push(name.clone());
-                }
-                names.insert(name);
-            }
-        }
-        self.services.retain(|name, _| names.contains(name));
+        let position = server.current_url();
+        self.unreadable_namespaces.clear();
+        self.unreadable_services.clear();
+        self.followed = self.namespaces(server, selection).await?.into_iter().collect();
+        let changed = self.list_changed(&server.0).await?;
         self.readings += 1;
-        let read = |name: ServiceName| async move { Ok::<_, Error>((api.service(&name).await?, name)) };
-        let mut details = stream::iter(changed).map(read).buffer_unordered(CONCURRENCY);
-        while let Some((detail, name)) = details.try_next().await? {
-            match detail {
-                Some(detail) => drop(self.services.insert(name, (self.readings, detail))),
-                None => drop(self.services.remove(&name)),
+        self.read_services(&server.0, changed).await?;
+        self.read_oldest_settings(&server.0).await?;
+        // The next reading then takes them for changed.
+        self.services.retain(|name, _| !self.unreadable_services.contains_key(name));
+        for error in self.unreadable_namespaces.values().chain(self.unreadable_services.values()) {
+            server.leave_url(position, error);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a failed [`Self::refresh`] was an outage: no namespace can be listed now either.
+    pub async fn is_outage(&self, server: &Server) -> bool {
+        !server.0.lists_services(&self.followed).await
+    }
+
+    /// Forgets the services that are gone, and returns those that must be read.
+    async fn list_changed(&mut self, api: &Api) -> Result<Vec<ServiceName>, Error> {
+        let mut listed = BTreeMap::new();
+        for namespace in &self.followed {
+            match unless_down(api, &self.followed, self.list(api, namespace).await).await? {
+                Ok(services) => listed.extend(services),
+                // It is not known yet which services would have to be kept.
+                Err(error) if self.readings == 0 => return Err(error),
+                Err(error) => drop(self.unreadable_namespaces.insert(namespace.clone(), error)),
             }
         }
+        let unlisted = &self.unreadable_namespaces;
+        self.services.retain(|name, _| listed.contains_key(name) || unlisted.contains_key(&name.namespace));
+        Ok(listed.into_iter().filter_map(|(name, may_differ)| may_differ.then_some(name)).collect())
+    }
+
+    /// Returns the services of a namespace, each with whether it may have changed.
+    async fn list(&self, api: &Api, namespace: &str) -> Result<Vec<(ServiceName, bool)>, Error> {
+        let Some(overview) = api.overview(namespace).await? else {
+            return Ok(api.service_names(namespace).await?.into_iter().map(|name| (name, true)).collect());
+        };
+        let compare = |(name, instances): (ServiceName, Vec<Instance>)| {
+            let is_known = self.services.get(&name).is_some_and(|(_, detail)| is_current(detail, &instances));
+            (name, !is_known)
+        };
+        Ok(overview.into_iter().map(compare).collect())
+    }
+
+    async fn read_services(&mut self, api: &Api, names: Vec<ServiceName>) -> Result<(), Error> {
+        let followed = &self.followed;
+        let read = |name: ServiceName| async move {
+            let detail = unless_down(api, followed, api.service(&name).await).await?;
+            Ok::<_, Error>((name, detail))
+        };
+        let mut details = stream::iter(names).map(read).buffer_unordered(CONCURRENCY);
+        while let Some((name, detail)) = details.try_next().await? {
+            match detail {
+                Ok(Some(detail)) => drop(self.services.insert(name, (self.readings, detail))),
+                Ok(None) => drop(self.services.remove(&name)),
+                Err(error) => drop(self.unreadable_services.insert(name, error)),
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_oldest_settings(&mut self, api: &Api) -> Result<(), Error> {
         let count = self.services.len().div_ceil(SETTINGS_CYCLE);
         let mut oldest: Vec<_> =
             self.services.values_mut().filter(|(read, _)| *read < self.readings).collect();
         oldest.sort_by_key(|(read, _)| *read);
         for (read, known) in oldest.into_iter().take(count) {
-            if let Some(ServiceDetail { service, notices, .. }) = api.settings(&known.service.name).await? {
-                known.service = service;
-                known.notices = notices;
-                known.derive_kind();
+            let settings = api.settings(&known.service.name).await;
+            match unless_down(api, &self.followed, settings).await? {
+                Ok(Some(ServiceDetail { service, notices, .. })) => {
+                    known.service = service;
+                    known.notices = notices;
+                    known.derive_kind();
+                }
+                Ok(None) => {}
+                Err(error) => drop(self.unreadable_services.insert(known.service.name.clone(), error)),
             }
             *read = self.readings;
         }
@@ -122,9 +183,39 @@ impl ServiceCache {
         Ok(self.namespaces.clone())
     }
 
+    /// Returns whether the last reading says nothing about `service`, not even whether it exists.
+    pub fn is_unreadable(&self, service: &ServiceName) -> bool {
+        self.unreadable_services.contains_key(service)
+            || self.unreadable_namespaces.contains_key(&service.namespace)
+    }
+
+    /// Returns the services that were listed, but could not be read.
+    pub fn unreadable_services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.unreadable_services.keys()
+    }
+
+    /// Describes the first namespace or service that could not be read, and counts the others.
+    pub fn describe_unreadable(&self) -> Option<String> {
+        let namespaces =
+            self.unreadable_namespaces.iter().map(|(id, error)| (format!("namespace {id}"), error));
+        let services = self.unreadable_services.iter().map(|(service, error)| {
+            (format!("service {}/{}/{}", service.namespace, service.group, service.name), error)
+        });
+        let mut all = namespaces.chain(services);
+        let (first, error) = all.next()?;
+        Some(match all.count() {
+            0 => format!("{first}: {error}"),
+            others => format!("{first} and {others} more: {error}"),
+        })
+    }
+
+    fn readable(&self) -> impl Iterator<Item = (&ServiceName, &(u64, ServiceDetail))> {
+        self.services.iter().filter(|(name, _)| !self.is_unreadable(name))
+    }
+
     /// Returns the services with their instances and notices, without the marked copies.
     pub fn records(&self) -> impl Iterator<Item = Record> {
-        self.services.iter().flat_map(|(ServiceName { namespace, group, name }, (_, detail))| {
+        self.readable().flat_map(|(ServiceName { namespace, group, name }, (_, detail))| {
             let notice =
                 move |kind| Record::Notice(Notice::one(kind, format!("of {namespace}/{group}/{name}")));
             let instances = detail.instances.iter().cloned().map(Record::Instance);
@@ -135,7 +226,7 @@ impl ServiceCache {
 
     /// Returns the instances of each service, including the marked copies.
     pub fn instances(&self) -> impl Iterator<Item = (&ServiceName, Vec<&Instance>)> {
-        let all = self.services.iter();
+        let all = self.readable();
         all.map(|(name, (_, detail))| (name, detail.instances.iter().chain(&detail.copies).collect()))
     }
 }

@@ -1,33 +1,23 @@
 //! Authenticated requests.
 
+use super::servers::{Servers, is_fault};
 use crate::source::error::Error;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{Method, Request, Response, StatusCode, Uri};
+use http::{Method, Request, StatusCode, Uri};
 use muster_base::secret::Secret;
 use muster_client::{Client, Tls};
 use serde_json::Value;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 use tokio::sync::Mutex;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// While a request waits, the time between probes of its server, and the timeout of each.
-const PROBE_INTERVAL: Duration = Duration::from_secs(3);
-/// A page of Nacos 1 and 2 includes the contents.
-const MAX_RESPONSE_BYTES: usize = 256 << 20;
 const FORM: &str = "application/x-www-form-urlencoded;charset=UTF-8";
 const LOGIN_PATHS: [&str; 2] = ["/v1/auth/users/login", "/v3/auth/user/login"];
 
 pub(super) type Query<'a> = [(&'a str, &'a str)];
 
 pub(super) struct Session {
-    client: Client,
-    /// `SCHEME://HOST[:PORT]` of each server of one cluster.
-    origins: Vec<String>,
-    /// The position of the server that gets the requests, until it fails.
-    pub(super) current: AtomicUsize,
+    pub(super) servers: Servers,
     pub(super) context_path: String,
     login: Option<(String, Secret)>,
     token: Mutex<Option<Secret>>,
@@ -36,6 +26,10 @@ pub(super) struct Session {
 /// A response, with its request for error messages.
 pub(super) struct Reply {
     request: String,
+    /// The position of the server.
+    server: usize,
+    /// Its origin, if the response reports a fault of the server.
+    faulty_origin: Option<String>,
     pub(super) status: StatusCode,
     pub(super) is_empty: bool,
     pub(super) body: Bytes,
@@ -63,6 +57,9 @@ impl Reply {
         }
         if self.status != StatusCode::OK || !matches!(self.code(), None | Some(0 | 200)) {
             let reason = format!("HTTP {} {}", self.status.as_u16(), self.message).trim_end().to_owned();
+            if let Some(origin) = &self.faulty_origin {
+                return Err(Error::Unavailable { request: request(), reason: format!("{origin}: {reason}") });
+            }
             return Err(match self.status {
                 StatusCode::BAD_REQUEST => Error::BadRequest { request: request(), reason },
                 _ => Error::Request { request: request(), reason },
@@ -89,8 +86,10 @@ fn encode(query: &Query<'_>) -> String {
 }
 
 impl Session {
+    /// `first` is the position of the URL to begin with.
     pub(super) fn new(
         urls: &[String],
+        first: usize,
         login: Option<(String, Secret)>,
         ca: Option<&Path>,
         cert: Option<&Path>,
@@ -116,65 +115,13 @@ impl Session {
         }
         let tls =
             origins.iter().any(|origin| origin.starts_with("https")).then(|| Tls::load(ca, cert)).transpose();
+        let client = Client::new(tls.map_err(|error| Error::Options(error.to_string()))?);
         Ok(Self {
-            client: Client::new(tls.map_err(|error| Error::Options(error.to_string()))?),
-            origins,
-            current: AtomicUsize::new(0),
+            servers: Servers::new(client, origins, first),
             context_path: context_path.ok_or_else(invalid)?,
             login,
             token: None.into(),
         })
-    }
-
-    /// Tries the servers in turn, but never repeats a write that may have been executed.
-    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
-        let first = self.current.load(Ordering::Relaxed);
-        let count = self.origins.len();
-        let mut outcome = Err(String::new());
-        for (index, origin) in self.origins.iter().enumerate().cycle().skip(first).take(count) {
-            let mut attempt = request.clone();
-            *attempt.uri_mut() =
-                format!("{origin}{}", request.uri()).parse::<Uri>().map_err(|error| error.to_string())?;
-            let response = tokio::select! {
-                response = self.client.fetch(attempt, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES) => response,
-                () = Box::pin(self.wait_for_silence(origin)), if count > 1 => {
-                    self.current.store((index + 1) % count, Ordering::Relaxed);
-                    outcome = Err(format!("{origin} does not respond"));
-                    if request.method() == Method::GET { continue } else { break }
-                }
-            };
-            let may_repeat = match &response {
-                // Nacos refuses all requests so while it starts.
-                Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => true,
-                Ok(_) => return response.map_err(|error| error.to_string()),
-                Err(error) => !error.is_sent() || request.method() == Method::GET,
-            };
-            self.current.store((index + 1) % count, Ordering::Relaxed);
-            outcome = response.map_err(|error| match error {
-                muster_client::Error::Handshake(_) => {
-                    format!("cannot connect to {origin}: {error}; for a private CA, pass --source-ca")
-                }
-                _ if error.is_sent() => error.to_string(),
-                _ => format!("cannot connect to {origin}: {error}"),
-            });
-            if !may_repeat {
-                break;
-            }
-        }
-        outcome
-    }
-
-    /// Returns once a probe of `origin` gets no response in time.
-    /// That tells a server that hangs from a slow request.
-    async fn wait_for_silence(&self, origin: &str) {
-        loop {
-            tokio::time::sleep(PROBE_INTERVAL).await;
-            let Ok(probe) = Request::get(format!("{origin}/")).body(Bytes::new()) else { continue };
-            let response = self.client.fetch(probe, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES);
-            if tokio::time::timeout(PROBE_INTERVAL, response).await.is_err() {
-                return;
-            }
-        }
     }
 
     pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
@@ -183,6 +130,7 @@ impl Session {
 
     /// Sends a request with `form` as its body. Errors repeat `query`, but never `form`.
     /// If the request is denied, the token may have expired, so it logs in and repeats the request.
+    /// After a failed write, the next server gets the requests that follow.
     pub(super) async fn call(
         &self,
         method: Method,
@@ -192,12 +140,16 @@ impl Session {
         headers: &Query<'_>,
     ) -> Result<Reply, Error> {
         let token = self.token.lock().await.clone();
-        let reply = self.call_with(&method, path, query, form, headers, token.as_ref()).await?;
-        if !is_denied(reply.status) || self.login.is_none() {
-            return Ok(reply);
+        let mut reply = self.call_with(&method, path, query, form, headers, token.as_ref()).await?;
+        if is_denied(reply.status) && self.login.is_some() {
+            let token = self.renew(token).await?;
+            reply = self.call_with(&method, path, query, form, headers, token.as_ref()).await?;
         }
-        let token = self.renew(token).await?;
-        self.call_with(&method, path, query, form, headers, token.as_ref()).await
+        let has_failed = !reply.status.is_success() && reply.status != StatusCode::BAD_REQUEST;
+        if method != Method::GET && has_failed {
+            self.servers.leave(reply.server);
+        }
+        Ok(reply)
     }
 
     pub(super) async fn get_with(
@@ -221,7 +173,7 @@ impl Session {
         let separator = if query.is_empty() { "" } else { "?" };
         let target = format!("{}{path}{separator}{}", self.context_path, encode(query));
         let request = format!("{method} {target}");
-        let failed = |reason| Error::Request { request: request.clone(), reason };
+        let failed = |reason| Error::Unavailable { request: request.clone(), reason };
         let mut builder = Request::builder().method(method).header(ACCEPT, "application/json, */*;q=0.8");
         if !form.is_empty() {
             builder = builder.header(CONTENT_TYPE, FORM);
@@ -234,7 +186,8 @@ impl Session {
         }
         let built =
             builder.uri(&target).body(encode(form).into()).map_err(|error| failed(error.to_string()))?;
-        let response = self.send(built).await.map_err(failed)?;
+        let (server, response) = self.servers.send(built, *method != Method::GET).await.map_err(failed)?;
+        let faulty_origin = is_fault(&response).then(|| self.servers.origin(server).to_owned());
         let status = response.status();
         let body = response.into_body();
         let json: Value =
@@ -250,7 +203,7 @@ impl Session {
             }
         }
         let message = message.chars().filter(|c| !c.is_control()).take(300).collect();
-        Ok(Reply { request, status, is_empty: body.is_empty(), body, json, message })
+        Ok(Reply { request, server, faulty_origin, status, is_empty: body.is_empty(), body, json, message })
     }
 
     /// Logs in, unless another request has already replaced `stale`. Returns the current token.
@@ -267,12 +220,13 @@ impl Session {
         let mut status = StatusCode::NOT_FOUND;
         for path in LOGIN_PATHS {
             let target = format!("{}{path}", self.context_path);
-            let failed = |reason| Error::Request { request: format!("POST {target}"), reason };
+            let failed = |reason| Error::Unavailable { request: format!("POST {target}"), reason };
             let request =
                 Request::builder().method("POST").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
             let request =
                 request.uri(&target).body(form.clone().into()).map_err(|error| failed(error.to_string()))?;
-            let response = self.send(request).await.map_err(failed)?;
+            // A login changes nothing.
+            let (_, response) = self.servers.send(request, false).await.map_err(failed)?;
             let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
             status = response.status();
             if let Some(token) = json["accessToken"].as_str().filter(|_| status.is_success()) {
@@ -289,22 +243,59 @@ impl Session {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::RefCell;
+    use std::time::Duration;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn next_server_gets_a_failed_read_but_not_a_failed_write() {
+        for (method, statuses, body, asked, current) in [
+            (Method::GET, [500, 200], "out of memory", &[0, 1][..], 1),
+            (Method::GET, [500, 500], "one broken item", &[0, 1], 0),
+            (Method::GET, [500, 200], "service G@@web is not found!", &[0], 0),
+            (Method::GET, [501, 200], "no such api", &[0], 0),
+            (Method::POST, [500, 200], "", &[0], 1),
+            (Method::DELETE, [503, 200], "", &[0], 1),
+            (Method::PUT, [400, 200], "", &[0], 0),
+        ] {
+            let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let servers = [bind().await, bind().await];
+            let urls = servers.each_ref().map(|server| format!("http://{}", server.local_addr().unwrap()));
+            let session = Session::new(&urls, 0, None, None, None).unwrap();
+            let received = RefCell::new(Vec::new());
+            let serve = async |position: usize| {
+                while let Ok((mut stream, _)) = servers[position].accept().await {
+                    assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+                    received.borrow_mut().push(position);
+                    let response =
+                        format!("HTTP/1.1 {} \r\nconnection: close\r\n\r\n{body}", statuses[position]);
+                    stream.write_all(response.as_bytes()).await.unwrap();
+                }
+            };
+            tokio::select! {
+                reply = session.call(method.clone(), "/item", &[], &[], &[]) => drop(reply.unwrap()),
+                () = serve(0) => {}
+                () = serve(1) => {}
+            }
+            let outcome = (received.take(), session.servers.current());
+            assert_eq!(outcome, (asked.to_vec(), current), "{method} {statuses:?} {body}");
+        }
+    }
 
     #[tokio::test]
     async fn next_server_takes_over_from_one_that_hangs() {
         let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let working = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let urls = [&hung, &working].map(|server| format!("http://{}/nacos", server.local_addr().unwrap()));
-        let session = Session::new(&urls, None, None, None).unwrap();
+        let session = Session::new(&urls, 0, None, None, None).unwrap();
         let respond = async {
             let (mut stream, _) = working.accept().await.unwrap();
             assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
         };
         let both = async { tokio::join!(session.get("/state", &[]), respond).0 };
-        let reply = tokio::time::timeout(REQUEST_TIMEOUT / 2, both).await.unwrap().unwrap();
-        assert_eq!((&reply.body[..], session.current.load(Ordering::Relaxed)), (&b"ok"[..], 1));
+        let reply = tokio::time::timeout(Duration::from_secs(30), both).await.unwrap().unwrap();
+        assert_eq!((&reply.body[..], session.servers.current()), (&b"ok"[..], 1));
     }
 }
