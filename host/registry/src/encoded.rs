@@ -4,7 +4,7 @@
 //! the bytes of the default list. Other variants are cached too, but only a few per snapshot, so that clients
 //! cannot make the cache grow. Subscribers for which a filter selects the same instances also share a list.
 
-use crate::wire;
+use crate::wire::{self, KeySet};
 use arcstr::ArcStr;
 use bytes::Bytes;
 use muster_core::naming::{InstanceQuery, QueryResult, ServiceSnapshot};
@@ -44,6 +44,7 @@ struct VariantKey {
     /// One bit per cluster with instances.
     clusters: u64,
     healthy_only: bool,
+    keys: KeySet,
 }
 
 impl EncodedLists {
@@ -56,28 +57,32 @@ impl EncodedLists {
         snapshot: &ServiceSnapshot,
         query: &InstanceQuery<'_>,
         indices: &InstanceIndices,
+        keys: KeySet,
     ) -> EncodedHosts {
-        if query.clusters.trim().is_empty() && !query.healthy_only && indices.is_none() {
+        let may_be_default = may_share_default(indices, keys);
+        if may_be_default && query.clusters.trim().is_empty() && !query.healthy_only {
             return self.default_list(snapshot, query);
         }
         let variants = self.variants.get_or_init(|| Box::new(ListVariants::new(snapshot)));
-        let Some(key) = variants.key_for(query) else { return encode_uncached(snapshot, query, indices) };
-        if variants.is_all(key) && indices.is_none() {
+        let Some(key) = variants.key_for(query, keys) else {
+            return encode_uncached(snapshot, query, indices, keys);
+        };
+        if may_be_default && variants.is_all(key) {
             return self.default_list(snapshot, query);
         }
         for slot in &variants.lists {
-            let (cache, cached_indices, hosts) =
-                slot.get_or_init(|| (key, indices.clone(), self.encode_variant(snapshot, query, indices)));
+            let (cache, cached_indices, hosts) = slot
+                .get_or_init(|| (key, indices.clone(), self.encode_variant(snapshot, query, indices, keys)));
             if *cache == key && cached_indices == indices {
                 return hosts.clone();
             }
         }
-        encode_uncached(snapshot, query, indices)
+        encode_uncached(snapshot, query, indices, keys)
     }
 
     fn default_list(&self, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> EncodedHosts {
         let default_query = InstanceQuery { clusters: "", healthy_only: false, ..*query };
-        let encode = || Box::new(encode_uncached(snapshot, &default_query, &None));
+        let encode = || Box::new(encode_uncached(snapshot, &default_query, &None, KeySet::AllVersions));
         EncodedHosts::clone(self.default_list.get_or_init(encode))
     }
 
@@ -87,27 +92,34 @@ impl EncodedLists {
         snapshot: &ServiceSnapshot,
         query: &InstanceQuery<'_>,
         indices: &InstanceIndices,
+        keys: KeySet,
     ) -> EncodedHosts {
         let found = apply_selection(snapshot.select(query), indices);
         let default_count =
             snapshot.instances.iter().filter(|item| item.enabled || !query.enabled_only).count();
-        if indices.is_none() && found.instances.len() == default_count {
+        if may_share_default(indices, keys) && found.instances.len() == default_count {
             return self.default_list(snapshot, query);
         }
-        encode(snapshot, &found)
+        encode(snapshot, &found, keys)
     }
+}
+
+/// Returns whether only its query can make a list differ from the default list.
+fn may_share_default(indices: &InstanceIndices, keys: KeySet) -> bool {
+    indices.is_none() && keys == KeySet::AllVersions
 }
 
 fn encode_uncached(
     snapshot: &ServiceSnapshot,
     query: &InstanceQuery<'_>,
     indices: &InstanceIndices,
+    keys: KeySet,
 ) -> EncodedHosts {
-    encode(snapshot, &apply_selection(snapshot.select(query), indices))
+    encode(snapshot, &apply_selection(snapshot.select(query), indices), keys)
 }
 
-fn encode(snapshot: &ServiceSnapshot, found: &QueryResult) -> EncodedHosts {
-    (wire::hosts(&snapshot.key, &found.instances, found.protected), found.protected)
+fn encode(snapshot: &ServiceSnapshot, found: &QueryResult, keys: KeySet) -> EncodedHosts {
+    (wire::hosts(&snapshot.key, &found.instances, found.protected, keys), found.protected)
 }
 
 /// Applies a filter's selection to a query result.
@@ -132,14 +144,14 @@ impl ListVariants {
     }
 
     /// Returns the cache key for `query`, or `None` if there are too many clusters.
-    fn key_for(&self, query: &InstanceQuery<'_>) -> Option<VariantKey> {
+    fn key_for(&self, query: &InstanceQuery<'_>, keys: KeySet) -> Option<VariantKey> {
         let clusters = self.clusters.as_deref()?;
         let bit = |name: &str| clusters.iter().position(|item| **item == *name).map_or(0, |index| 1 << index);
         let mask = match query.clusters.trim() {
             "" => all_clusters_mask(clusters),
             list => list.split(',').map(|name| bit(name.trim())).fold(0, |key, bit| key | bit),
         };
-        Some(VariantKey { clusters: mask, healthy_only: query.healthy_only })
+        Some(VariantKey { clusters: mask, healthy_only: query.healthy_only, keys })
     }
 
     fn is_all(&self, key: VariantKey) -> bool {
@@ -188,7 +200,7 @@ mod tests {
     }
 
     fn list(cache: &EncodedLists, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> Bytes {
-        cache.list(snapshot, query, &None).0
+        cache.list(snapshot, query, &None, KeySet::AllVersions).0
     }
 
     #[test]
@@ -201,16 +213,17 @@ mod tests {
                 "C5", "C69",
             ] {
                 let some: InstanceIndices = Some([0, 2, 3].into());
-                for (query, indices) in [
-                    (new_query(list, false), &None),
-                    (new_query(list, true), &None),
-                    (new_query(list, false), &some),
-                    (new_query(list, false), &None),
+                for (query, indices, keys) in [
+                    (new_query(list, false), &None, KeySet::AllVersions),
+                    (new_query(list, true), &None, KeySet::AllVersions),
+                    (new_query(list, false), &some, KeySet::AllVersions),
+                    (new_query(list, false), &None, KeySet::Nacos2),
+                    (new_query(list, false), &None, KeySet::AllVersions),
                 ] {
                     let case = format!("{clusters} clusters, {unhealthy} unhealthy, {query:?}, {indices:?}");
                     assert_eq!(
-                        cache.list(&snapshot, &query, indices),
-                        encode_uncached(&snapshot, &query, indices),
+                        cache.list(&snapshot, &query, indices, keys),
+                        encode_uncached(&snapshot, &query, indices, keys),
                         "{case}"
                     );
                 }
@@ -226,6 +239,15 @@ mod tests {
         for query in [new_query("C0", false), new_query("", true), new_query("x,C0", true)] {
             assert_eq!(list(&cache, &snapshot, &query).as_ptr(), default_list.as_ptr(), "{query:?}");
         }
+    }
+
+    #[test]
+    fn list_for_strict_clients_is_encoded_once() {
+        let snapshot = snapshot(1, 0);
+        let cache = EncodedLists::default();
+        let [all, named] =
+            ["", "C0"].map(|name| cache.list(&snapshot, &new_query(name, false), &None, KeySet::Nacos2).0);
+        assert_eq!(all.as_ptr(), named.as_ptr());
     }
 
     #[test]

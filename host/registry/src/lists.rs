@@ -5,7 +5,7 @@ use crate::catalog::ServiceCatalog;
 use crate::encoded::{EncodedHosts, EncodedLists, InstanceIndices, apply_selection};
 use crate::filters::{FilterExplanation, PushFilters, SubscriberInfo};
 use crate::naming::{PublishedService, PublishedServices};
-use crate::wire;
+use crate::wire::{self, KeySet};
 use muster_base::status::NodeStatus;
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot};
@@ -19,6 +19,7 @@ pub struct ListBuilder {
     filters: PushFilters,
     protection: Protection,
     status: Arc<NodeStatus>,
+    keys: KeySet,
 }
 
 /// The list depends on durable data that is not up to date on this node. The client keeps its list or tries
@@ -31,7 +32,12 @@ impl ListBuilder {
     /// Creates a builder over the published snapshots.
     pub fn new(published: Arc<PublishedServices>, filters: PushFilters, protection: Protection) -> Self {
         let catalog = Arc::new(ServiceCatalog::new(published.clone()));
-        Self { published, catalog, filters, protection, status: Arc::default() }
+        Self { published, catalog, filters, protection, status: Arc::default(), keys: KeySet::AllVersions }
+    }
+
+    /// Returns a builder of the same lists that encodes them with `keys`.
+    pub(crate) fn with_keys(&self, keys: KeySet) -> Self {
+        Self { keys, ..self.clone() }
     }
 
     /// Returns the service catalog.
@@ -83,7 +89,7 @@ impl ListBuilder {
         if self.filters.applies_to(key) {
             return None;
         }
-        Some(found.lists.list(&found.snapshot, &self.query(clusters, healthy_only), &None))
+        Some(found.lists.list(&found.snapshot, &self.query(clusters, healthy_only), &None, self.keys))
     }
 
     /// Returns the encoded list for one subscriber; empty for an unknown service.
@@ -101,7 +107,7 @@ impl ListBuilder {
         let query = self.query(clusters, healthy_only);
         let selection =
             self.filters.apply(&found.snapshot, &query, &[(clusters, *subscriber)]).await.pop().flatten();
-        found.lists.list(&found.snapshot, &query, &selection)
+        found.lists.list(&found.snapshot, &query, &selection, self.keys)
     }
 
     /// Explains a subscriber's list, step by step.
@@ -137,9 +143,9 @@ impl ListBuilder {
         let query = self.query(clusters, false);
         match self.published.get(&snapshot.key) {
             Some(found) if found.snapshot.revision == snapshot.revision => {
-                found.lists.list(snapshot, &query, selection)
+                found.lists.list(snapshot, &query, selection, self.keys)
             }
-            _ => EncodedLists::default().list(snapshot, &query, selection),
+            _ => EncodedLists::default().list(snapshot, &query, selection, self.keys),
         }
     }
 

@@ -6,12 +6,20 @@
 use bytes::Bytes;
 use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
 use muster_core::{Millis, ServiceKey};
-use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
 use std::sync::Arc;
 
 /// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
 const DEFAULT_ID_GENERATOR: &str = "simple";
+
+/// The JSON keys of a ServiceInfo and its hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum KeySet {
+    /// Those of Nacos 1, 2 and 3 together. SDKs ignore the keys that they do not know.
+    AllVersions,
+    /// Those of Nacos 2, for clients that reject any other.
+    Nacos2,
+}
 
 /// [`NacosInstance`](muster_api::naming::NacosInstance), borrowed from the instance.
 #[derive(Serialize)]
@@ -32,8 +40,10 @@ pub(crate) struct Host<'a> {
     ip_delete_timeout: Millis,
     #[serde(skip_serializing_if = "Option::is_none")]
     instance_id_generator: Option<&'a str>,
-    valid: bool,
-    marked: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    valid: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    marked: Option<bool>,
 }
 
 impl<'a> Host<'a> {
@@ -54,8 +64,15 @@ impl<'a> Host<'a> {
             instance_heart_beat_time_out: instance.beat_timeout(),
             ip_delete_timeout: instance.delete_timeout(),
             instance_id_generator: generator(&instance.metadata),
-            valid: healthy,
-            marked: false,
+            valid: Some(healthy),
+            marked: Some(false),
+        }
+    }
+
+    fn with_keys(self, keys: KeySet) -> Self {
+        match keys {
+            KeySet::AllVersions => self,
+            KeySet::Nacos2 => Self { valid: None, marked: None, ..self },
         }
     }
 }
@@ -79,19 +96,16 @@ pub struct Hosts<'a> {
 
 impl Serialize for Hosts<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut sequence = serializer.serialize_seq(Some(self.instances.len()))?;
-        for instance in self.instances {
-            sequence.serialize_element(&Host::new(instance, self.service, self.all_healthy))?;
-        }
-        sequence.end()
+        let hosts = self.instances.iter().map(|instance| Host::new(instance, self.service, self.all_healthy));
+        serializer.collect_seq(hosts)
     }
 }
 
 /// Encodes `[…]}`: the hosts and the closing brace of the ServiceInfo.
-pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: bool) -> Bytes {
+pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: bool, keys: KeySet) -> Bytes {
     let mut encoded = Vec::with_capacity(64 + instances.len() * 420);
-    let hosts = Hosts { service, instances, all_healthy };
-    if serde_json::to_writer(&mut encoded, &hosts).is_err() {
+    let hosts = instances.iter().map(|instance| Host::new(instance, service, all_healthy).with_keys(keys));
+    if serde_json::Serializer::new(&mut encoded).collect_seq(hosts).is_err() {
         // Encoding cannot fail, but a partial list must never be sent.
         return no_hosts();
     }
@@ -123,16 +137,16 @@ pub struct ServiceInfoHead<'a> {
 impl ServiceInfoHead<'_> {
     /// Writes `{"name":…,"hosts":`, to be followed by [`hosts`]. UDP pushes omit `groupName`.
     pub fn write(&self, with_group: bool, out: &mut Vec<u8>) {
-        self.write_named(self.service.as_grouped(), with_group, out);
+        self.write_named(self.service.as_grouped(), with_group, KeySet::AllVersions, out);
     }
 
     /// Like [`ServiceInfoHead::write`], with the bare name that gRPC clients expect (N022).
-    pub fn write_bare(&self, out: &mut Vec<u8>) {
-        self.write_named(self.service.name(), true, out);
+    pub fn write_bare(&self, keys: KeySet, out: &mut Vec<u8>) {
+        self.write_named(self.service.name(), true, keys, out);
     }
 
     /// Written by hand, because this is most of the cost of a query.
-    fn write_named(&self, name: &str, with_group: bool, out: &mut Vec<u8>) {
+    fn write_named(&self, name: &str, with_group: bool, keys: KeySet, out: &mut Vec<u8>) {
         text(out, b"{\"name\":", name);
         if with_group {
             text(out, b",\"groupName\":", self.service.group());
@@ -140,9 +154,11 @@ impl ServiceInfoHead<'_> {
         text(out, b",\"clusters\":", self.clusters);
         field(out, b",\"cacheMillis\":", &self.cache_millis);
         field(out, b",\"lastRefTime\":", &self.last_ref_time);
-        out.extend_from_slice(b",\"checksum\":\"\",\"allIPs\":false,\"allIps\":false");
+        out.extend_from_slice(b",\"checksum\":\"\",\"allIPs\":false,\"valid\":true");
         field(out, b",\"reachProtectionThreshold\":", &self.protected);
-        text(out, b",\"valid\":true,\"dom\":", self.service.as_grouped());
+        if keys == KeySet::AllVersions {
+            text(out, b",\"allIps\":false,\"dom\":", self.service.as_grouped());
+        }
         out.extend_from_slice(b",\"hosts\":");
     }
 }
@@ -202,7 +218,7 @@ mod tests {
             protected: all_healthy,
         };
         head.write(true, &mut text);
-        text.extend_from_slice(&hosts(&service, &[Arc::new(instance)], all_healthy));
+        text.extend_from_slice(&hosts(&service, &[Arc::new(instance)], all_healthy, KeySet::AllVersions));
         serde_json::from_slice(&text).unwrap()
     }
 
@@ -259,7 +275,7 @@ mod tests {
     #[test]
     fn weights_are_written_with_a_decimal() {
         let service = ServiceKey::new("", "", "orders");
-        let text = hosts(&service, &[Arc::new(Instance::new("10.0.0.5", 8080))], false);
+        let text = hosts(&service, &[Arc::new(Instance::new("10.0.0.5", 8080))], false, KeySet::AllVersions);
         assert!(String::from_utf8_lossy(&text).contains("\"weight\":1.0,"));
     }
 

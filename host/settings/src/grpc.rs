@@ -31,6 +31,9 @@ pub struct GrpcSettings {
     pub max_connections: NonZeroUsize,
     /// Maximum number of connections per client address.
     pub max_connections_per_client: NonZeroUsize,
+    /// Prefixes of the names of clients that reject a JSON key that Nacos 2 does not send. Source of the
+    /// default: Hyperf's `ConnectionSetupRequest`.
+    pub strict_clients: Vec<String>,
     /// `[grpc.tls]`
     pub tls: PortTls,
 }
@@ -120,6 +123,7 @@ impl GrpcSettings {
             ),
             max_connections: section.get("max-connections", count(50_000)),
             max_connections_per_client: section.get("max-connections-per-client", count(10_000)),
+            strict_clients: section.get("strict-clients", vec!["Nacos-Hyperf-Client".to_owned()]),
             tls: section.section("tls", PortTls::read),
         }
     }

@@ -4,7 +4,7 @@ use crate::common::{
     LONG_LIVED, SHORT_TIMEOUT, TIMER_DEADLINE, client, deregister, grpc_register, grpc_subscribe,
     instance_body, node, register, secs, service_body,
 };
-use muster_tests::grpc::SETUP;
+use muster_tests::grpc::{SETUP, wait};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, Stopwatch, addr, assert_not_before, eventually, name, never};
 use serde_json::{Value, json};
@@ -181,4 +181,69 @@ fn n267_an_operators_weight_is_pushed() {
     eventually(SHORT_TIMEOUT, || {
         ensure(weights(&client).contains(&7.0), || format!("{:?}", weights(&client)))
     });
+}
+
+/// Hyperf and Nacos's nginx module decode each DATA frame as one message.
+#[test]
+fn push_that_fits_is_one_data_frame() {
+    for (instances, sizes) in [(1, 0..2_000), (28, 12_000..16_000)] {
+        let service = name("orders");
+        for _ in 0..instances {
+            register(node(), &service, &addr(), LONG_LIVED);
+        }
+        let client = Grpc::connect(node().grpc());
+        let stream = client.open_unread();
+        client.send_on_stream("ConnectionSetupRequest", SETUP);
+        client.wait_registered();
+        assert_eq!(grpc_subscribe(&client, &service).len(), instances);
+        // The library returns the payload of one frame at a time.
+        let frame = wait(wait(stream).unwrap().into_body().data()).unwrap().unwrap();
+        let length = u32::from_be_bytes(frame[1..5].try_into().unwrap()) as usize;
+        assert!(sizes.contains(&length), "{length}");
+        assert_eq!(frame.len(), 5 + length);
+        assert!(String::from_utf8_lossy(&frame).contains(PUSH));
+    }
+}
+
+/// The keys of a ServiceInfo and of a host in Nacos 2.
+const NACOS_2_KEYS: [&str; 2] = [
+    "name groupName clusters cacheMillis hosts lastRefTime checksum allIPs reachProtectionThreshold valid",
+    "instanceId ip port weight healthy enabled ephemeral clusterName serviceName metadata ipDeleteTimeout \
+     instanceHeartBeatInterval instanceHeartBeatTimeOut instanceIdGenerator",
+];
+
+/// Asserts the keys of every kind of instance list, for two clients that subscribe to one service.
+fn assert_keys_by_client(node: &Node, strict_name: &str, other_name: &str) {
+    let connect = |name| Grpc::connect(node.grpc()).set_up(&SETUP.replace("Nacos-Go-Client:v2.3.5", name));
+    let clients = [(connect(strict_name), ["", ""]), (connect(other_name), ["allIps dom", "valid marked"])];
+    let service = name("orders");
+    let ip = addr();
+    for (client, _) in &clients {
+        grpc_subscribe(client, &service);
+    }
+    set_weight(&clients[0].0, &service, &ip, 1);
+    for (client, extra) in &clients {
+        let (push, _) = client.wait_push(SHORT_TIMEOUT, &service, &[&format!("{ip}:8080=true")]);
+        let query = client.call("ServiceQueryRequest", &service_body(&service, ""));
+        for message in [push.json, query.json, subscribe(client, &service, true, "DEFAULT")] {
+            let info = &message["serviceInfo"];
+            for (level, object) in [info, &info["hosts"][0]].into_iter().enumerate() {
+                let keys: BTreeSet<_> =
+                    object.as_object().expect("an object").keys().map(String::as_str).collect();
+                let expected = NACOS_2_KEYS[level].split_whitespace().chain(extra[level].split_whitespace());
+                assert_eq!(keys, expected.collect::<BTreeSet<_>>(), "{message}");
+            }
+        }
+    }
+}
+
+#[test]
+fn strict_client_gets_only_the_keys_of_nacos_2() {
+    assert_keys_by_client(node(), "Nacos-Hyperf-Client:v3.1", "Nacos-Java-Client:v3.1.0");
+}
+
+#[test]
+fn strict_clients_are_named_by_a_setting() {
+    let node = Node::with(Config::new().set("grpc", "strict-clients", r#"["Shop"]"#));
+    assert_keys_by_client(&node, "Shop-Client:v1", "Nacos-Hyperf-Client:v3.1");
 }

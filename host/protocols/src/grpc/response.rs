@@ -1,10 +1,8 @@
 //! Encoded responses to unary requests.
 
+use super::framing::MAX_FRAME_BYTES;
 use super::payload::{Payload, encode_prefix};
 use bytes::Bytes;
-
-/// Bodies up to this size are copied into one buffer, which fits into one HTTP/2 frame.
-const MAX_CONTIGUOUS_BYTES: usize = 15 << 10;
 
 /// An encoded response. A large part of it may be shared with other responses.
 #[derive(Debug)]
@@ -16,13 +14,13 @@ pub struct UnaryResponse {
 }
 
 impl UnaryResponse {
-    /// Builds a response of type `kind` from three parts. Of a large body, only `head` is copied.
+    /// Builds a response of type `kind` from three parts. If it exceeds a frame, only `head` is copied.
     pub(super) fn from_parts(kind: &str, head: &[u8], shared: Bytes, tail: Bytes) -> Self {
         let length = head.len() + shared.len() + tail.len();
         let mut first =
-            encode_prefix(kind, length, if length > MAX_CONTIGUOUS_BYTES { head.len() } else { length });
+            encode_prefix(kind, length, if length > MAX_FRAME_BYTES { head.len() } else { length });
         first.extend_from_slice(head);
-        if length > MAX_CONTIGUOUS_BYTES {
+        if first.len() + shared.len() + tail.len() > MAX_FRAME_BYTES {
             return Self { first: first.into(), rest: Some(Box::new([shared, tail])) };
         }
         first.extend_from_slice(&shared);
@@ -48,12 +46,12 @@ mod tests {
 
     #[test]
     fn chunks_concatenate_to_the_framed_payload() {
-        for length in [1, 127, 70_000] {
+        for length in [1, 127, 70_000].into_iter().chain(MAX_FRAME_BYTES - 32..=MAX_FRAME_BYTES) {
             let shared = "1".repeat(length);
             let whole = Payload::new("T", format!("[{shared}]")).framed();
             let pieces: Vec<_> =
                 UnaryResponse::from_parts("T", b"[", shared.into(), "]".into()).into_chunks().collect();
-            assert_eq!((pieces.concat(), pieces.len() > 1), (whole.to_vec(), length > MAX_CONTIGUOUS_BYTES));
+            assert_eq!((pieces.concat(), pieces.len() > 1), (whole.to_vec(), whole.len() > MAX_FRAME_BYTES));
         }
     }
 }

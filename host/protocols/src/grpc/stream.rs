@@ -4,7 +4,7 @@ use super::GrpcServer;
 use super::connection::{
     ClientInfo, Connection, ConnectionSource, MAX_LABELS, OutgoingMessage, QueuedMessage, truncate_label,
 };
-use super::framing::{self, MessageReader};
+use super::framing::{self, MAX_FRAME_BYTES, MessageReader};
 use super::messages::{Ack, ConnectionSetup};
 use super::metered::MeteredBody;
 use super::payload::Payload;
@@ -60,12 +60,20 @@ impl StreamWriter {
                     return Poll::Ready(Ok(()));
                 }
             }
-            let pieces = self.next.take().into_iter().flat_map(<[_; 2]>::from);
+            let pieces = self.next.take().into_iter().flat_map(join_if_one_frame);
             for piece in pieces.filter(|piece| !piece.is_empty()) {
                 self.stream.send_data(piece, false)?;
             }
         }
     }
+}
+
+/// Joins the parts of a message that fits into a frame. Those of a larger one stay shared between recipients.
+fn join_if_one_frame((head, shared): (Bytes, Bytes)) -> [Bytes; 2] {
+    if shared.is_empty() || head.len() + shared.len() > MAX_FRAME_BYTES {
+        return [head, shared];
+    }
+    [[head, shared].concat().into(), Bytes::new()]
 }
 
 impl GrpcServer {

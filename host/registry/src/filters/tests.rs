@@ -159,7 +159,12 @@ async fn explanation_matches_the_sent_list() {
         let explained = lists.explain(&snapshot, &query, &client).await;
         published.publish(snapshot.clone());
         let sent = lists.hosts(&snapshot.key, clusters, healthy_only, &client).await;
-        let shown = wire::hosts(&snapshot.key, &explained.result.instances, explained.result.protected);
+        let shown = wire::hosts(
+            &snapshot.key,
+            &explained.result.instances,
+            explained.result.protected,
+            wire::KeySet::AllVersions,
+        );
         let shown = (shown, explained.result.protected);
         assert_eq!(sent, shown, "revision {revision}, {ip} asks for {query:?} of {snapshot:?}");
         if !healthy_only {

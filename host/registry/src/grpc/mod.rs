@@ -5,13 +5,14 @@ mod fuzzy;
 mod messages;
 mod push;
 mod requests;
+mod service_list;
 mod watch;
 
 use crate::http::ParamLimits;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingError, NamingHandle};
 use crate::udp::PushQueue;
-use crate::wire::ServiceInfoHead;
+use crate::wire::{KeySet, ServiceInfoHead};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
@@ -39,17 +40,23 @@ const OVERLOAD_RETRY_DELAY: Duration = Duration::from_millis(100);
 const NAMING: &str = "naming";
 
 /// Settings of the naming module.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct GrpcNamingOptions {
     /// The time after startup in which deletions of services are held back.
     pub restart_hold: Millis,
     /// Parameter limits.
     pub limits: ParamLimits,
+    /// Prefixes of the names of the clients that get [`KeySet::Nacos2`].
+    pub strict_clients: Vec<String>,
 }
 
 impl Default for GrpcNamingOptions {
     fn default() -> Self {
-        Self { restart_hold: muster_core::naming::RESTART_HOLD, limits: ParamLimits::default() }
+        Self {
+            restart_hold: muster_core::naming::RESTART_HOLD,
+            limits: ParamLimits::default(),
+            strict_clients: Vec::new(),
+        }
     }
 }
 
@@ -58,6 +65,7 @@ pub struct GrpcNaming {
     this: Weak<Self>,
     naming: NamingHandle,
     lists: ListBuilder,
+    strict_lists: ListBuilder,
     switches: Arc<ArcSwap<Switches>>,
     clock: Clock,
     options: GrpcNamingOptions,
@@ -81,6 +89,7 @@ impl GrpcNaming {
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
             naming,
+            strict_lists: lists.with_keys(KeySet::Nacos2),
             lists,
             switches,
             clock,
@@ -104,7 +113,7 @@ impl GrpcNaming {
             grpc_handler!(requests::subscribe),
         );
         routes.read("ServiceQueryRequest", "QueryServiceResponse", grpc_handler!(requests::query));
-        routes.read("ServiceListRequest", "ServiceListResponse", grpc_handler!(requests::list));
+        routes.read("ServiceListRequest", "ServiceListResponse", grpc_handler!(service_list::list));
         routes.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", grpc_handler!(watch::watch));
     }
 
@@ -143,8 +152,29 @@ impl GrpcNaming {
         found.is_some_and(|found| !found.snapshot.instances.is_empty())
     }
 
+    /// Selects a client's JSON keys by the name that it reported when it connected.
+    fn keys_for(&self, connection: &Connection) -> KeySet {
+        let agent = connection.setup().map_or("", |setup| &setup.agent);
+        let is_strict = self.options.strict_clients.iter().any(|prefix| agent.starts_with(prefix));
+        if is_strict { KeySet::Nacos2 } else { KeySet::AllVersions }
+    }
+
+    const fn lists_with(&self, keys: KeySet) -> &ListBuilder {
+        match keys {
+            KeySet::AllVersions => &self.lists,
+            KeySet::Nacos2 => &self.strict_lists,
+        }
+    }
+
     /// Writes the head of a ServiceInfo, with the bare service name that gRPC clients expect (N022).
-    fn write_head(&self, service: &ServiceKey, clusters: &str, protected: bool, out: &mut Vec<u8>) {
+    fn write_head(
+        &self,
+        service: &ServiceKey,
+        clusters: &str,
+        protected: bool,
+        keys: KeySet,
+        out: &mut Vec<u8>,
+    ) {
         let head = ServiceInfoHead {
             service,
             clusters,
@@ -152,7 +182,7 @@ impl GrpcNaming {
             last_ref_time: self.clock.list_time(),
             protected,
         };
-        head.write_bare(out);
+        head.write_bare(keys, out);
     }
 
     fn watches(&self) -> MutexGuard<'_, FuzzyWatches> {

@@ -8,7 +8,7 @@ use crate::encoded::InstanceIndices;
 use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
 use crate::naming::Pusher;
 use crate::udp::PushBatch;
-use crate::wire::push_key;
+use crate::wire::{KeySet, push_key};
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -91,7 +91,7 @@ impl GrpcNaming {
     async fn fan_out(self: &Arc<Self>, PushBatch { since, snapshot, to }: PushBatch) {
         let snapshot = self.lists.newest(snapshot);
         let slot = push_key(&snapshot.key);
-        let mut lists: HashMap<(ArcStr, InstanceIndices), Arc<dyn ServerRequest>> = HashMap::new();
+        let mut lists: HashMap<(ArcStr, InstanceIndices, KeySet), Arc<dyn ServerRequest>> = HashMap::new();
         let connected = |to: &Arc<Subscription>| match &to.client {
             ClientId::Connection(id) => {
                 let connection = self.server.connection(id)?;
@@ -107,11 +107,11 @@ impl GrpcNaming {
                 .collect();
             let selections = self.lists.select_for(&snapshot, &subscribers).await;
             for ((clusters, connection), selections) in chunk.iter().zip(selections) {
-                let key = (clusters.clone(), selections);
+                let key = (clusters.clone(), selections, self.keys_for(connection));
                 let list = match lists.get(&key) {
                     Some(list) => list.clone(),
                     None => {
-                        let list = self.encode_push(&snapshot, &key.0, &key.1);
+                        let list = self.encode_push(&snapshot, &key.0, &key.1, key.2);
                         lists.entry(key).or_insert(list).clone()
                     }
                 };
@@ -125,10 +125,11 @@ impl GrpcNaming {
         snapshot: &ServiceSnapshot,
         clusters: &str,
         indices: &InstanceIndices,
+        keys: KeySet,
     ) -> Arc<dyn ServerRequest> {
-        let (hosts, protected) = self.lists.encode(snapshot, clusters, indices);
+        let (hosts, protected) = self.lists_with(keys).encode(snapshot, clusters, indices);
         let mut tail = Vec::with_capacity(hosts.len() + 320);
-        self.write_head(&snapshot.key, clusters, protected, &mut tail);
+        self.write_head(&snapshot.key, clusters, protected, keys, &mut tail);
         tail.extend_from_slice(&hosts);
         tail.push(b'}');
         Arc::new(EncodedPush { grpc_naming: self.clone(), service: snapshot.key.clone(), tail: tail.into() })

@@ -1,16 +1,14 @@
 //! Handlers of naming requests. Source: Nacos `…naming.remote.rpc.handler`.
 
 use super::errors::{invalid_instance, over_quota, registration_error};
-use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
+use super::messages::{InstanceBody, InstanceRequest, QueryRequest, SubscribeRequest};
 use super::{GrpcNaming, client};
-use crate::catalog::{CatalogCaller, ServiceSearch};
 use crate::filters::SubscriberInfo;
 use crate::json;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{ParamLimits, Subscription};
 use muster_core::{Instance, ServiceKey, validate};
 use muster_protocols::grpc::{Connection, GrpcContext, GrpcFailure, GrpcResult, HandlerError, codes};
-use muster_protocols::http::PageRequest;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -21,19 +19,9 @@ const REGISTER: &str = "registerInstance";
 const DEREGISTER: &str = "deregisterInstance";
 const BATCH_REGISTER: &str = "batchRegisterInstance";
 
-/// Maximum page size, as in the v2 HTTP list. Nacos's `ServiceListRequestHandler` has no limit.
-const MAX_PAGE_SIZE: usize = 500;
-
 #[derive(Serialize)]
 struct OperationResponse<'a> {
     r#type: &'a str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ServiceListResponse {
-    count: usize,
-    service_names: Vec<String>,
 }
 
 /// `InstanceRequest`.
@@ -251,27 +239,13 @@ async fn service_info(
     let grpc_naming = call.app;
     let connection = call.connection;
     grpc_naming.lists.ensure_current(key)?;
+    let keys = grpc_naming.keys_for(connection);
     let (hosts, protected) = grpc_naming
-        .lists
+        .lists_with(keys)
         .hosts(key, clusters, healthy_only, &SubscriberInfo::from_connection(connection))
         .await;
     let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
-    grpc_naming.write_head(key, clusters, protected, &mut json);
+    grpc_naming.write_head(key, clusters, protected, keys, &mut json);
     Ok(call.reply_encoded(&json, hosts, r#","success":true}"#.into()))
-}
-
-/// `ServiceListRequest`.
-pub(super) async fn list(call: &GrpcContext<'_, GrpcNaming>, request: ListRequest) -> GrpcResult {
-    let scope = ServiceKey::new(&request.namespace, &request.group_name, "");
-    call.app.options.limits.relaxed().check_service(&scope)?;
-    let number = usize::try_from(request.page_no).unwrap_or(1);
-    let size = usize::try_from(request.page_size).unwrap_or(0).min(MAX_PAGE_SIZE);
-    let namespace = Some(scope.namespace().to_owned());
-    let group = Some(scope.group().to_owned());
-    let search = ServiceSearch { namespace, group, ..ServiceSearch::default() };
-    let caller = CatalogCaller { principal: call.principal.clone(), address: call.connection.ip.to_string() };
-    let found = call.app.lists.catalog().find(&caller, search, PageRequest { number, size }).await?;
-    let service_names = found.keys.iter().map(|key| key.name().to_owned()).collect();
-    Ok(call.reply(ServiceListResponse { count: found.total, service_names }))
 }

@@ -235,6 +235,7 @@ pub(super) fn push_options(settings: &Settings) -> muster_registry::grpc::GrpcNa
     muster_registry::grpc::GrpcNamingOptions {
         restart_hold: naming.restart_hold,
         limits: param_limits(settings),
+        strict_clients: settings.grpc.strict_clients.clone(),
     }
 }
 
