@@ -208,11 +208,14 @@ impl Deployment {
         command
     }
 
-    /// Returns the output of each part that was started, over all its starts.
+    /// Returns the output of each part that was started, over all its starts, and nginx's log of failures.
     pub fn logs(&self) -> BTreeMap<String, String> {
         let mut all = BTreeMap::<String, String>::new();
         for (part, log) in lock(&self.logs).iter() {
             all.entry(part.clone()).or_default().push_str(&log.text());
+        }
+        if let Some(output) = all.get_mut("nginx") {
+            output.push_str(&std::fs::read_to_string(self.path("nginx/muster.log")).expect("nginx's log"));
         }
         all
     }

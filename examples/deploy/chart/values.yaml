@@ -67,7 +67,9 @@ dns:
 ingress:
   enabled: false
   className: ""
-  annotations: {}
+  # SDKs send passwords and tokens in the query. Keep it out of the controller's error log too.
+  annotations:
+    nginx.ingress.kubernetes.io/enable-access-log: "false"
   hosts: []
   tls: []
 

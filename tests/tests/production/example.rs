@@ -88,13 +88,27 @@ fn nginx_recipe_of_the_manual_is_the_examples_file() {
     let directives = |text: &str| -> Vec<String> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
         let is_local = |line: &str| ["_temp_path ", "proxy_bind "].iter().any(|name| line.contains(name));
-        let lines =
-            lines.skip_while(|line| *line != "http {").filter(|line| !line.is_empty() && !is_local(line));
+        let lines = lines
+            .skip_while(|line| !line.starts_with("worker_"))
+            .filter(|line| !line.is_empty() && !is_local(line));
         lines.map(str::to_owned).collect()
     };
     let file =
         read(&example_dir().join("nginx.conf")).replace("127.0.2.10:", "").replace("127.0.2.1", "10.0.0.");
-    assert_eq!(directives(&recipe("operations/load-balancer.md", "nginx", "upstream")), directives(&file));
+    let recipe = recipe("operations/load-balancer.md", "nginx", "upstream").replace("/var/log/nginx/", "");
+    assert_eq!(directives(&recipe), directives(&file));
+}
+
+/// nginx's error log and default access log record the query, with its passwords and tokens.
+#[test]
+fn every_nginx_recipe_of_the_manual_replaces_the_default_logs() {
+    let all = all_pages().into_iter().flat_map(|page| blocks(&page));
+    let recipes: Vec<_> = all.filter(|block| block.language == "nginx").map(|block| block.text).collect();
+    assert!(!recipes.is_empty());
+    for recipe in recipes {
+        assert!(recipe.contains("error_log /dev/null"), "{recipe}");
+        assert!(recipe.contains("access_log off;") || recipe.contains(".log muster "), "{recipe}");
+    }
 }
 
 /// Returns whether `whole` has everything in `part`. Values of the keys in `own` may differ.

@@ -5,3 +5,4 @@ mod bindings;
 mod example;
 #[path = "../pages/mod.rs"]
 mod pages;
+mod proxy;

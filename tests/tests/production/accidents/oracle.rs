@@ -166,8 +166,7 @@ impl<'a> Oracle<'a> {
     pub(super) fn watch_proxy(&self) {
         let fit_before = self.members_that_are(Standing::Fit);
         let was_servable = || fit_before.iter().any(|member| self.standing_of(*member) == Standing::Fit);
-        let read =
-            send(&self.site.pipeline, &self.site.proxy, "GET", &format!("{CONFIGS}&dataId={}", LISTENED[0]));
+        let read = self.site.read_through_proxy(LISTENED[0]);
         for (request, reply, expected) in
             [("read", read, "version="), ("login", self.site.log_in(), "accessToken")]
         {

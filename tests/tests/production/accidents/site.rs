@@ -117,11 +117,17 @@ impl Site {
         successful(reply.map_err(|error| error.to_string())?).map(drop)
     }
 
-    /// Logs in through the proxy, as an application. Fails only without a response.
+    /// Logs in through the proxy, with the password in the query as Python's SDK sends it. Fails only
+    /// without a response.
     pub(super) fn log_in(&self) -> Result<Reply, String> {
-        let form = format!("username=shop&password={}", encode(&self.deployment.secret("shop.password")));
-        let request = Request::new("POST", "/nacos/v1/auth/users/login").form(form);
+        let query = format!("username=shop&password={}", encode(&self.deployment.secret("shop.password")));
+        let request = Request::new("POST", format!("/nacos/v1/auth/users/login?{query}"));
         self.proxy.try_send(&request.timeout(REQUEST_TIMEOUT)).map_err(|error| error.to_string())
+    }
+
+    /// Reads a configuration through the proxy, with the credential in the query as 1.x SDKs send it.
+    pub(super) fn read_through_proxy(&self, id: &str) -> Result<Reply, String> {
+        send("", &self.proxy, "GET", &format!("{CONFIGS}&dataId={id}&accessToken={}", encode(&self.pipeline)))
     }
 
     /// Reads a configuration at a member, as the pipeline.
