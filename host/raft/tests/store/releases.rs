@@ -76,9 +76,16 @@ async fn assert_rows_preserved(
 #[tokio::test]
 async fn files_of_every_release_keep_their_rows() {
     let releases = releases();
-    for required in
-        ["0.1.0", "0.1.0-appended", "2651325", "0.1.0-checksums", "79605e55", "d8879294", "d1fc8dab"]
-    {
+    for required in [
+        "0.1.0",
+        "0.1.0-appended",
+        "2651325",
+        "0.1.0-checksums",
+        "79605e55",
+        "d8879294",
+        "d1fc8dab",
+        "b27c630f",
+    ] {
         assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }
     for release in releases {
