@@ -143,6 +143,27 @@ async fn write(stores: Stores, next: Arc<AtomicU16>, acknowledged: Arc<Mutex<BTr
     }
 }
 
+/// Why a run has failed. A slow machine can cause only `Timeout`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// A member has applied all entries, and lacks acknowledged writes.
+    LostWrites,
+    /// A member lacks entries that it has acknowledged to the leader.
+    RevertedLog,
+    /// A peer has replaced its link to a running member by one to a copy.
+    AcceptedCopy,
+    /// At least half of the voters no longer exist.
+    LostQuorum,
+    Timeout,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{cause:?}: {details}")]
+struct Failure {
+    cause: Cause,
+    details: String,
+}
+
 struct Simulation {
     directory: tempfile::TempDir,
     net: TestNetwork,
@@ -155,12 +176,13 @@ struct Simulation {
     acknowledged: Arc<Mutex<BTreeSet<RowKey>>>,
     tasks: Vec<JoinHandle<()>>,
     log: Vec<String>,
+    has_accepted_copy: bool,
     /// Time that the members have to recover from a fault.
     timeout: Duration,
 }
 
 impl Simulation {
-    async fn start(seed: u64, identity_check: IdentityCheck, replaces_member: bool) -> Self {
+    async fn start(seed: u64, identity_check: IdentityCheck, replaces_member: bool) -> Result<Self, Failure> {
         let net = TestNetwork::default();
         net.set_identity_check(identity_check);
         let is_protected = identity_check == IdentityCheck::Enabled && replaces_member;
@@ -175,6 +197,7 @@ impl Simulation {
             acknowledged: Arc::default(),
             tasks: Vec::new(),
             log: Vec::new(),
+            has_accepted_copy: false,
             timeout: if is_protected { TIMEOUT } else { UNPROTECTED_TIMEOUT },
         };
         for slot in SLOTS {
@@ -184,7 +207,7 @@ impl Simulation {
         }
         let ids = simulation.running.iter().map(|(slot, running)| (running.store.node_id(), address(*slot)));
         simulation.running[&1].store.bootstrap(ids.collect()).await.unwrap();
-        simulation.wait_until_caught_up().await;
+        simulation.wait_until_caught_up().await?;
         let next = Arc::new(AtomicU16::new(1));
         for writer in 0..3 {
             let (stores, acknowledged) = (simulation.stores.clone(), simulation.acknowledged.clone());
@@ -195,7 +218,7 @@ impl Simulation {
             simulation.net.clone(),
             replaces_member,
         )));
-        simulation
+        Ok(simulation)
     }
 
     fn new_path(&mut self) -> PathBuf {
@@ -232,7 +255,7 @@ impl Simulation {
 
     /// Waits until all members participate and are connected, so that only one directory is faulty at a time.
     /// A member may learn of its rejection late.
-    async fn wait_until_caught_up(&mut self) {
+    async fn wait_until_caught_up(&mut self) -> Result<(), Failure> {
         let deadline = Instant::now() + self.timeout;
         let last_log = self.running.values().filter_map(|running| running.store.status().last_log).max();
         loop {
@@ -242,7 +265,7 @@ impl Simulation {
             };
             let is_connected = self.running.len() == SLOTS.len() && self.net.is_fully_connected();
             if is_connected && self.running.values().all(is_caught_up) {
-                return;
+                return Ok(());
             }
             if Instant::now() > deadline {
                 let join_states: Vec<_> = self
@@ -252,11 +275,38 @@ impl Simulation {
                         (slot, running.store.join_state().borrow().clone(), running.store.status())
                     })
                     .collect();
-                panic!("not all members caught up: {join_states:?}\n{}", self.log.join("\n"));
+                let cause = self.cause_of_standstill().await;
+                return Err(self.failure(cause, &format!("not all members caught up: {join_states:?}")));
             }
             self.wipe_rejected().await;
             sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    fn failure(&self, cause: Cause, symptom: &str) -> Failure {
+        Failure { cause, details: format!("{symptom}\n{}", self.log.join("\n")) }
+    }
+
+    /// Looks for a state from which the group cannot recover, however long it has.
+    async fn cause_of_standstill(&self) -> Cause {
+        let stores: BTreeMap<u64, &Store> =
+            self.running.values().map(|running| (running.store.node_id(), &running.store)).collect();
+        for store in stores.values() {
+            let status = store.status();
+            let voters: Vec<_> = status.members.iter().filter(|member| member.voter).collect();
+            let gone = voters.iter().filter(|voter| !stores.contains_key(&voter.id)).count();
+            if gone > 0 && gone * 2 >= voters.len() {
+                return Cause::LostQuorum;
+            }
+            for (id, lag) in store.progress().await.lag {
+                let acknowledged = status.last_log.unwrap_or(0).saturating_sub(lag);
+                if stores.get(&id).is_some_and(|member| member.status().last_log.unwrap_or(0) < acknowledged)
+                {
+                    return Cause::RevertedLog;
+                }
+            }
+        }
+        if self.has_accepted_copy { Cause::AcceptedCopy } else { Cause::Timeout }
     }
 
     /// Copies the file of a running member. Holds its write lock, since a copy that spans commits is torn.
@@ -309,6 +359,8 @@ impl Simulation {
                 sleep(pause).await;
                 let copied = RunningNode::start(&self.net, COPY_SLOT, &copy).await;
                 sleep(pause * 2).await;
+                self.has_accepted_copy |=
+                    self.net.is_linked(&copied.store, self.running[&other].store.node_id());
                 copied.stop(&self.net, COPY_SLOT).await;
             }
             // A crash: restart from the current disk contents.
@@ -331,8 +383,8 @@ impl Simulation {
         }
     }
 
-    /// Returns the acknowledged writes that are still missing on any member after the timeout.
-    async fn lost_writes(&mut self) -> BTreeSet<RowKey> {
+    /// Stops the writers, and waits until every member has all acknowledged writes.
+    async fn verify_writes(&mut self) -> Result<(), Failure> {
         for task in self.tasks.drain(..) {
             task.abort();
         }
@@ -345,33 +397,40 @@ impl Simulation {
                 .values()
                 .flat_map(|running| &expected - &rows_of(running))
                 .collect::<BTreeSet<_>>();
-            if missing.is_empty() || Instant::now() > deadline {
-                return missing;
+            if missing.is_empty() {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                let applied: BTreeSet<_> =
+                    self.running.values().map(|running| running.store.status().last_applied).collect();
+                let cause =
+                    if applied.len() == 1 { Cause::LostWrites } else { self.cause_of_standstill().await };
+                return Err(self.failure(cause, &format!("missing {missing:?}")));
             }
             sleep(Duration::from_millis(50)).await;
         }
     }
 }
 
-/// Runs one seed. Returns the number of writes, or a description of the lost ones.
+/// Runs one seed. Returns the number of writes.
 async fn run(
     seed: u64,
     steps: usize,
     identity_check: IdentityCheck,
     replaces_member: bool,
-) -> Result<usize, String> {
+) -> Result<usize, Failure> {
     let mut random = StdRng::seed_from_u64(seed);
-    let mut simulation = Simulation::start(seed, identity_check, replaces_member).await;
+    let mut simulation = Simulation::start(seed, identity_check, replaces_member).await?;
     for _ in 0..steps {
         simulation.inject_fault(&mut random).await;
-        simulation.wait_until_caught_up().await;
+        simulation.wait_until_caught_up().await?;
     }
-    let lost = simulation.lost_writes().await;
+    simulation.verify_writes().await?;
     let written = simulation.acknowledged.lock().unwrap().len();
     for slot in SLOTS {
         simulation.stop_node(slot).await;
     }
-    if lost.is_empty() { Ok(written) } else { Err(format!("lost {lost:?}\n{}", simulation.log.join("\n"))) }
+    Ok(written)
 }
 
 /// Faults per run.
@@ -390,29 +449,32 @@ async fn single_directory_faults_lose_no_acknowledged_write() {
         .map(|seed| (seed, tokio::spawn(run(seed, STEPS, IdentityCheck::Enabled, true))))
         .collect();
     for (seed, run) in runs {
-        let result = run.await.unwrap_or_else(|panic| Err(panic.to_string()));
+        let result = run.await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         let written = result.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
         assert!(written > STEPS, "seed {seed} wrote {written}");
     }
 }
 
-/// Returns whether any seed loses a write or leaves the group stuck.
-async fn detects_failure(identity_check: IdentityCheck, replaces_member: bool) -> bool {
+/// Asserts that a seed fails for one of these causes.
+async fn assert_detects(causes: &[Cause], identity_check: IdentityCheck, replaces_member: bool) {
     let mut runs: JoinSet<_> = (0..8).map(|seed| run(seed, STEPS, identity_check, replaces_member)).collect();
+    let mut others = Vec::new();
     while let Some(result) = runs.join_next().await {
-        if !matches!(result, Ok(Ok(_))) {
-            return true;
+        match result {
+            Ok(Err(failure)) if causes.contains(&failure.cause) => return,
+            other => others.push(other),
         }
     }
-    false
+    panic!("no seed failed with {causes:?}: {others:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simulation_detects_disabled_identity_checks() {
-    assert!(detects_failure(IdentityCheck::Disabled, true).await);
+    let causes = [Cause::AcceptedCopy, Cause::RevertedLog, Cause::LostWrites];
+    assert_detects(&causes, IdentityCheck::Disabled, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_voter_at_the_same_address_is_detected() {
-    assert!(detects_failure(IdentityCheck::Enabled, false).await);
+    assert_detects(&[Cause::LostQuorum], IdentityCheck::Enabled, false).await;
 }
