@@ -2,34 +2,17 @@
 
 mod pages;
 
+use pages::output::Comparison;
 use pages::{blocks, root, run_page, sessions};
 
 const README: &str = "README.md";
 const CHINESE_README: &str = "host/docs/README.zh-CN.md";
 
-/// Returns a script that runs `commands`, and fails unless they print exactly the lines of `shown`.
-///
-/// Spacing and the order of lines are ignored, because both depend on the ports that a session gets.
-fn with_comparison(commands: &str, shown: &str) -> String {
-    format!(
-        "cat > shown.log << 'SHOWN'\n{shown}SHOWN\n\
-         (set +x; exec > printed.log 2>&1\n{commands})\n\
-         diff <(tr -s ' ' < shown.log | sort) <(tr -s ' ' < printed.log | sort)\n"
-    )
-}
-
-/// Runs the README's session with this setup. Each `text` block is the output of the block before it.
+/// Runs the README's session with this setup. Each `text` block is the whole output of the block before it.
 fn run_and_compare(setup: &str) {
     let mut session = sessions(README).into_iter().find(|session| session.setup == setup).expect("a session");
-    let mut blocks = blocks(README);
-    blocks.retain(|block| block.session.as_ref().is_some_and(|(_, name)| name == setup));
-    let examples: Vec<_> = blocks.windows(2).filter(|pair| pair[1].language == "text").collect();
-    assert!(!examples.is_empty(), "the session {setup} shows no output");
-    for pair in examples {
-        let commands = &pair[0].text;
-        assert_eq!(session.commands.matches(commands).count(), 1, "must run once: {commands}");
-        session.commands = session.commands.replace(commands, &with_comparison(commands, &pair[1].text));
-    }
+    assert!(session.steps.iter().any(|step| step.shown.is_some()), "the session {setup} shows no output");
+    session.comparison = Comparison::Whole;
     session.run();
 }
 
@@ -42,6 +25,23 @@ fn readme_tour_works() {
 #[test]
 fn readme_plugin_works() {
     run_and_compare("cluster");
+}
+
+#[test]
+fn output_that_differs_from_a_page_is_detected() {
+    let printed = "health  unhealthy\nchecked 1.2 s ago by 4f2a\n";
+    for (comparison, shown, differences) in [
+        (Comparison::Whole, "checked 1.2 s ago by 4f2a\nhealth unhealthy", 0),
+        (Comparison::Whole, "checked 1.3 s ago by 4f2a\nhealth unhealthy", 2),
+        (Comparison::Whole, "health unhealthy", 1),
+        (Comparison::Excerpt, "checked 88 ms ago by c801\n…", 0),
+        (Comparison::Excerpt, "checked … by …", 0),
+        (Comparison::Excerpt, "checked … ago", 1),
+        (Comparison::Excerpt, "health healthy", 1),
+        (Comparison::Excerpt, "health unhealthy\nhealth unhealthy", 1),
+    ] {
+        assert_eq!(comparison.differences(shown, printed).len(), differences, "{shown}");
+    }
 }
 
 #[test]

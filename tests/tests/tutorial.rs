@@ -53,8 +53,11 @@ fn tutorial_works_from_an_empty_directory() {
     let (port, node) = (free_port(), free_port());
     let environment = [("PORT", port.to_string()), ("MUSTER_HTTP__BIND", format!("127.0.0.1:{node}"))];
     let all = all_pages().into_iter().flat_map(|page| sessions(&page));
-    let commands: String =
-        all.filter(|session| session.setup == "tutorial").map(|session| session.commands).collect();
+    let commands: String = all
+        .filter(|session| session.setup == "tutorial")
+        .flat_map(|session| session.steps)
+        .map(|step| step.commands)
+        .collect();
     let output = bash(dir.path(), &commands, &environment);
     let results: Vec<_> = output.lines().filter_map(|line| line.strip_suffix(", says your plugin")).collect();
     assert_eq!(results, ["healthy", "unhealthy", "refused"], "{output}");

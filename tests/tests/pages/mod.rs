@@ -2,13 +2,19 @@
 
 #![allow(dead_code, reason = "each test program uses a part of this module")]
 
+pub(crate) mod output;
 mod session;
 
+use output::Comparison;
 pub(crate) use session::Session;
+use session::Step;
 use std::path::{Path, PathBuf};
 
 /// The directory of the Chinese pages. Their code blocks are copies, so they are not run.
 pub(crate) const TRANSLATIONS: &str = "host/docs/zh-CN";
+
+/// Precedes a `text` block that is not the output of the commands before it.
+const ILLUSTRATION: &str = "<!-- illustration -->";
 
 /// A fenced code block, or the commands of a `<!-- run: … -->` comment.
 pub(crate) struct Block {
@@ -17,6 +23,8 @@ pub(crate) struct Block {
     pub(crate) language: String,
     pub(crate) text: String,
     is_hidden: bool,
+    /// Whether it follows [`ILLUSTRATION`].
+    is_illustration: bool,
 }
 
 impl Block {
@@ -71,6 +79,7 @@ fn parse(page: &str) -> Vec<Block> {
     let text = std::fs::read_to_string(root().join(page)).expect("the page is readable");
     let mut blocks = Vec::new();
     let mut session = None;
+    let mut is_illustration = false;
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
         let content = line.trim_start_matches([' ', '>']);
@@ -79,10 +88,18 @@ fn parse(page: &str) -> Vec<Block> {
         let fence = &content[..content.len() - language.len()];
         if let Some(setup) = content.strip_prefix("<!-- test: ").and_then(|rest| rest.strip_suffix(" -->")) {
             session = Some((number, setup.to_owned()));
+        } else if content == ILLUSTRATION {
+            is_illustration = true;
         } else if let Some(rest) = content.strip_prefix("<!-- run: ") {
             assert!(session.is_some(), "{page}: no `test` marker precedes {line}");
             let text = format!("{}\n", rest.strip_suffix(" -->").expect("a `run` comment has one line"));
-            blocks.push(Block { session: session.clone(), language: "sh".to_owned(), text, is_hidden: true });
+            blocks.push(Block {
+                session: session.clone(),
+                language: "sh".to_owned(),
+                text,
+                is_hidden: true,
+                is_illustration: false,
+            });
         } else if fence.len() >= 3 {
             let body = lines.by_ref().map(|(_, line)| line.strip_prefix(indent).unwrap_or(line));
             let text = body.take_while(|line| *line != fence).flat_map(|line| [line, "\n"]).collect();
@@ -91,6 +108,7 @@ fn parse(page: &str) -> Vec<Block> {
                 language: language.to_owned(),
                 text,
                 is_hidden: false,
+                is_illustration: std::mem::take(&mut is_illustration),
             });
         }
     }
@@ -99,17 +117,30 @@ fn parse(page: &str) -> Vec<Block> {
 
 /// Returns the sessions of a page that have commands.
 pub(crate) fn sessions(page: &str) -> Vec<Session> {
-    let mut blocks = parse(page);
-    blocks.retain(Block::is_run);
-    let session = |blocks: &[Block]| Session {
-        page: page.to_owned(),
-        setup: blocks[0].session.clone().expect("retained above").1,
-        commands: blocks.iter().map(|block| block.text.as_str()).collect(),
+    let session = |blocks: &[Block]| {
+        let (_, setup) = blocks[0].session.clone()?;
+        let steps = steps(blocks);
+        (!steps.is_empty()).then(|| Session {
+            page: page.to_owned(),
+            setup,
+            steps,
+            comparison: Comparison::Excerpt,
+        })
     };
-    blocks.chunk_by(|a, b| a.session == b.session).map(session).collect()
+    parse(page).chunk_by(|a, b| a.session == b.session).filter_map(session).collect()
 }
 
-/// Runs the sessions of a page that need no other test program, and returns their output. Panics if a command fails.
+/// Pairs the command blocks of a session with the `text` blocks that follow them.
+fn steps(blocks: &[Block]) -> Vec<Step> {
+    let step = |(index, block): (usize, &Block)| {
+        let next = blocks[index + 1..].iter().find(|next| !next.is_hidden);
+        let shown = next.filter(|next| !block.is_hidden && next.language == "text" && !next.is_illustration);
+        Step { commands: block.text.clone(), shown: shown.map(|next| next.text.clone()) }
+    };
+    blocks.iter().enumerate().filter(|(_, block)| block.is_run()).map(step).collect()
+}
+
+/// Runs the sessions of a page that need no other test program, and returns their output. Panics if one fails.
 pub(crate) fn run_page(page: &str) -> String {
     let mut sessions = sessions(page);
     sessions.retain(Session::is_self_contained);

@@ -1,5 +1,6 @@
 //! Runs one session of a page: starts its servers, prepares it with `setups.sh`, and runs its commands.
 
+use super::output::Comparison;
 use super::{blocks, root, toolchain};
 use muster_tests::Node;
 use muster_tests::nacos::{self, MockNacos, NACOS_3};
@@ -30,7 +31,15 @@ pub(crate) struct Session {
     pub(crate) page: String,
     /// The steps that prepare it, separated by spaces.
     pub(crate) setup: String,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) comparison: Comparison,
+}
+
+/// One block of commands.
+pub(crate) struct Step {
     pub(crate) commands: String,
+    /// The output that the page shows for them.
+    pub(crate) shown: Option<String>,
 }
 
 impl Session {
@@ -39,7 +48,8 @@ impl Session {
         !["production", "tutorial"].contains(&self.setup.as_str())
     }
 
-    /// Runs the session in a temporary directory, and returns its output. Panics if a command fails.
+    /// Runs the session in a temporary directory, and returns its output.
+    /// Panics if a command fails, or does not print what the page shows.
     pub(crate) fn run(&self) -> String {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut ports = PortMap::new();
@@ -52,12 +62,12 @@ impl Session {
         if self.setup == "cluster" {
             copy_three_nodes(directory.path(), &ports);
         }
-        self.run_script(directory.path(), &ports.apply(&self.script()))
+        self.run_script(directory.path(), |text| ports.apply(text))
     }
 
     /// Like [`Session::run`], in the directory of a running deployment. No login of another session is kept.
     pub(crate) fn run_on(&self, deployment: &Deployment) -> String {
-        self.run_script(&deployment.path(""), &deployment.localize(&self.script()))
+        self.run_script(&deployment.path(""), |text| deployment.localize(text))
     }
 
     /// Writes the page's first block of each language to `page/LANGUAGE`, for the setup.
@@ -74,7 +84,33 @@ impl Session {
         let directory = root().join("tests/tests/pages");
         let prelude =
             PRELUDE.map(|name| fs::read_to_string(directory.join(name)).expect("a script")).concat();
-        format!("{prelude}\n{setup}set -x\n{}", self.confine(&self.commands))
+        let step = |(index, Step { commands, shown }): (usize, &Step)| match shown {
+            // Not a subshell, because later steps use its variables and jobs.
+            Some(_) => {
+                let file = format!("\"$PRINTED/{index}.log\"");
+                format!("set +x\n{{\n{commands}}} > {file} 2>&1\ncat {file}\nset -x\n")
+            }
+            None => commands.clone(),
+        };
+        let commands: String = self.steps.iter().enumerate().map(step).collect();
+        format!("{prelude}\n{setup}set -x\n{}", self.confine(&commands))
+    }
+
+    /// Panics unless the steps have printed what the page shows. `printed` has a file for each such step.
+    fn assert_output_is_shown(&self, printed: &Path, localize: impl Fn(&str) -> String) {
+        let mut faults = Vec::new();
+        for (index, Step { commands, shown }) in self.steps.iter().enumerate() {
+            let Some(shown) = shown else { continue };
+            // The session has moved this directory.
+            let shown = localize(shown).replace("/var/", "…/var/");
+            let printed = fs::read_to_string(printed.join(format!("{index}.log"))).expect("the step has run");
+            let differences = self.comparison.differences(&shown, &printed).join("\n");
+            if !differences.is_empty() {
+                faults
+                    .push(format!("commands:\n{commands}printed:\n{printed}\ndifferences:\n{differences}\n"));
+            }
+        }
+        assert!(faults.is_empty(), "{} shows other output\n{}", self.page, faults.join("\n"));
     }
 
     /// Moves the system's directories below the working directory, and the machines' addresses to loopback.
@@ -85,14 +121,16 @@ impl Session {
     }
 
     #[allow(clippy::print_stdout, reason = "the test runner captures it")]
-    fn run_script(&self, directory: &Path, script: &str) -> String {
+    fn run_script(&self, directory: &Path, localize: impl Fn(&str) -> String) -> String {
+        let printed = tempfile::tempdir().expect("a temporary directory");
         let logins = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("timeout");
         command
             .arg(DEADLINE.as_secs().to_string())
-            .args(["bash", "-euo", "pipefail", "-c", script])
+            .args(["bash", "-euo", "pipefail", "-c", &localize(&self.script())])
             .current_dir(directory)
             .env("REPOSITORY", root())
+            .env("PRINTED", printed.path())
             .env("MUSTER", binary())
             .env("MUSTER_PLUGINS__CACHE_DIR", cache_dir().join("plugin-cache"))
             .env("MUSTER_TOOLCHAINS", build_dir().with_file_name("probes").join("toolchains"))
@@ -102,6 +140,7 @@ impl Session {
             .env_remove("MUSTER_TOKEN");
         let (status, output) = Process::start(&mut command, None).finish(DEADLINE + Duration::from_secs(30));
         assert!(status.success(), "{} ({}): {status}\n{output}", self.page, self.setup);
+        self.assert_output_is_shown(printed.path(), localize);
         // With `--nocapture`, an author sees what the page's commands print.
         println!("{output}");
         output

@@ -10,7 +10,7 @@ clean_up() {
     set +ex
     # shellcheck disable=SC2046 # one argument per process
     kill -9 $(jobs -p) 2> /dev/null
-    [ $status = 0 ] || tail -n 30 "$SESSION"/*.log "$SESSION"/data/*.log 2> /dev/null
+    [ $status = 0 ] || tail -n 30 "$SESSION"/*.log "$SESSION"/data/*.log "$PRINTED"/*.log 2> /dev/null
     exit $status
 }
 trap clean_up EXIT
