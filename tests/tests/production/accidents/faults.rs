@@ -16,7 +16,7 @@ use muster_tests::{Http, Request, eventually, name};
 use std::process::Command;
 use std::time::Duration;
 
-const MEMBER_KINDS: u64 = 21;
+pub(super) const MEMBER_KINDS: u64 = 21;
 const OTHER_KINDS: u64 = 5;
 const CLOCK_OFFSETS: [i64; 6] = [60, 8 * 3600, 365 * DAY, -60, -8 * 3600, -365 * DAY];
 /// Longer than it takes to declare a member down and to expire the HTTP clients that it served.

@@ -15,21 +15,22 @@ mod site;
 mod writes;
 
 use applications::Applications;
-use faults::Fault;
+use faults::{Fault, MEMBER_KINDS};
 use muster_tests::process::build_dir;
 use muster_tests::production::MEMBERS;
 use muster_tests::wait::{ensure, now_ms, pause};
 use muster_tests::{Stopwatch, eventually};
 use oracle::{BOUND, Oracle, Standing, UNFIT_BOUND};
 use site::Site;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use writes::Writes;
 
-/// The seeds that run by default. The suite `accidents` runs more, and `healthy`, which has no faults.
-const SEEDS: &str = "17,40";
+/// The seeds that run by default: a rolling restart, a kill, a full disk, a freeze and two power cuts.
+/// The suite `accidents` runs `all`.
+const SEEDS: &str = "6,8,10,79,17,40";
 /// Longer than a member must lag or differ to be reported.
 const HEALTHY_DURATION: Duration = Duration::from_secs(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
@@ -186,11 +187,12 @@ impl Drill<'_> {
             "shop.password",
         ] {
             let secret = deployment.secret(name);
-            assert!(
-                MEMBERS.iter().all(|member| !logs[*member].contains(&secret)),
-                "a member has logged {name}"
-            );
+            for (part, log) in &logs {
+                assert!(!log.contains(&secret), "{part} has logged {name}");
+            }
         }
+        // The tokens that SDKs got are not known here.
+        assert!(!logs["nginx"].contains("accessToken="), "nginx has logged a token");
     }
 
     fn report_failure(&self, seed: Seed) {
@@ -236,14 +238,26 @@ fn seed_name(seed: Seed) -> String {
     seed.map_or_else(|| "healthy".to_owned(), |seed| seed.to_string())
 }
 
-/// Parses a list of numbers, ranges such as `0..50`, and `healthy`.
+/// Parses a list of numbers, ranges such as `0..50`, `healthy`, and `all`: `healthy` and a seed for each kind.
 fn parse_seeds(list: &str) -> VecDeque<Seed> {
     let number = |text: &str| text.parse::<u64>().expect("a number in SEEDS");
     let parse = |item: &str| match item.split_once("..") {
         Some((first, end)) => (number(first)..number(end)).map(Some).collect(),
+        None if item == "all" => [None].into_iter().chain((0..MEMBER_KINDS).map(Some)).collect(),
         None => vec![(item != "healthy").then(|| number(item))],
     };
     list.split(',').flat_map(parse).collect()
+}
+
+#[test]
+fn seeds_cover_different_kinds_of_member_faults() {
+    let kinds = |list: &str| -> HashSet<_> {
+        let faults =
+            parse_seeds(list).into_iter().flatten().filter_map(|seed| Fault::generate(seed, 0).pop());
+        faults.map(|fault| std::mem::discriminant(&fault)).collect()
+    };
+    assert!(kinds(SEEDS).len() >= 4);
+    assert_eq!(kinds("all"), kinds("0..1000"));
 }
 
 #[test]
