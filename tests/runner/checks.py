@@ -1,6 +1,7 @@
 """Static checks. Each function raises `CheckError` when it finds a problem."""
 
 import re
+import sys
 from pathlib import Path
 
 from .commands import ROOT, CheckError, output, run, source_files
@@ -65,6 +66,10 @@ def module_cycles() -> None:
 
 def statements() -> None:
     print(output("tests/statements", "--check").splitlines()[-1], flush=True)
+
+
+def runner_tests() -> None:
+    run(sys.executable, "-B", "-m", "unittest", "--quiet", "--buffer", "runner.test_runner", cwd=ROOT / "tests")
 
 
 def cargo_deny(*checks: str) -> None:

@@ -3,8 +3,10 @@
 import os
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+
+from .timing import wait
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -24,17 +26,23 @@ class CheckError(Exception):
 
 def run(*command: str | Path, env: Mapping[str, str] | None = None, cwd: Path = ROOT) -> None:
     """Runs a command with its output passed through. Raises `CheckError` unless it succeeds."""
-    status = subprocess.run(command, cwd=cwd, env={**ENVIRONMENT, **(env or {})}, check=False).returncode
+    status = wait(subprocess.Popen(command, cwd=cwd, env={**ENVIRONMENT, **(env or {})}))
     if status != 0:
         raise CheckError(f"`{' '.join(map(str, command))}` exited with {status}")
 
 
 def output(*command: str | Path, cwd: Path = ROOT) -> str:
     """Returns the standard output of a command. Raises `CheckError` unless it succeeds."""
-    done = subprocess.run(command, cwd=cwd, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode != 0:
-        raise CheckError(f"`{' '.join(map(str, command))}` exited with {done.returncode}")
-    return done.stdout
+    return "".join(output_lines(*command, cwd=cwd))
+
+
+def output_lines(*command: str | Path, cwd: Path = ROOT) -> Iterator[str]:
+    """Like `output`, but yields each line as soon as it is printed."""
+    with subprocess.Popen(command, cwd=cwd, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
+        yield from process.stdout or ()
+        status = wait(process)
+    if status != 0:
+        raise CheckError(f"`{' '.join(map(str, command))}` exited with {status}")
 
 
 def source_files() -> list[str]:

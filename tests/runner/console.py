@@ -7,6 +7,8 @@ from pathlib import Path
 
 from .commands import MUSTER, ROOT, TARGET, CheckError, run
 from .programs import Totals
+from .report import LOGS, report
+from .timing import Stopwatch
 
 CONSOLE = ROOT / "host" / "console"
 
@@ -38,8 +40,11 @@ def console_assets() -> None:
 
 
 def browser_tests() -> Totals:
-    report = TARGET / "test-logs" / "console.json"
-    env = {"MUSTER_BIN": str(MUSTER), "CARGO_TARGET_DIR": str(TARGET), "PLAYWRIGHT_JSON_OUTPUT_FILE": str(report)}
+    stopwatch = Stopwatch()
+    results = LOGS / "console.json"
+    env = {"MUSTER_BIN": str(MUSTER), "CARGO_TARGET_DIR": str(TARGET), "PLAYWRIGHT_JSON_OUTPUT_FILE": str(results)}
     run("npm", "test", "--silent", "--", "--reporter=list,json", env=env, cwd=CONSOLE)
-    counts = json.loads(report.read_text())["stats"]
-    return Totals(passed=counts["expected"], skipped=counts["skipped"])
+    counts = json.loads(results.read_text())["stats"]
+    totals = Totals(passed=counts["expected"], skipped=counts["skipped"])
+    report("browser_tests", stopwatch.read(), summary=str(totals))
+    return totals

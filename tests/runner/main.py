@@ -1,44 +1,82 @@
 """Command line of the test runner."""
 
 import argparse
+import signal
 import time
+from collections.abc import Sequence
 
 from . import suites
 from .commands import CheckError, run
+from .passes import Passes
 from .programs import Totals
-from .schedule import SuiteResult, clock_time, install_tools, run_suites
+from .schedule import SuiteResult, install_tools, run_suites
 from .suites import Suite
+from .timing import clock_time
 
 DESCRIPTION = """\
 Installs what the chosen suites need, builds, and runs them. Each test runs once: nothing is retried.
 
-  tests/run             the default suites
-  tests/run extended    the extended suites
+  tests/run             the default suites, which need neither root nor a server
+  tests/run extended    the extended suites, which install servers with apt-get
   tests/run full        both, with all SDKs and plugin languages, and the long suites
+  tests/run release     full, upgrade, restarts and slow-states; skips the suites that have passed on this commit
   tests/run SUITE...    only these"""
 
 
 def main() -> int:
-    chosen, only_install = parse_arguments()
-    began = time.monotonic()
+    # Otherwise Ctrl-C would end only the running programs, and the waiting suites would start.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    chosen, arguments = parse_arguments()
+    if arguments.list:
+        print("\n".join(suite.name for suite in chosen))
+        return 0
     try:
         run("tests/install", "base")
-        if only_install:
+        if arguments.install:
             install_tools(chosen)
             return 0
-        results = run_suites(chosen)
+        if "release" in arguments.names:
+            return run_release(chosen, Passes(), arguments.since or "HEAD")
+        return run_and_summarise(chosen, Passes())
     except CheckError as error:
         print(f"FAILED {error}\n{Totals(failed=1)}")
         return 1
+
+
+def run_release(chosen: Sequence[Suite], passes: Passes, since: str) -> int:
+    """Runs the suites that have not passed since this commit. Succeeds only if each has a recorded pass afterwards."""
+    if obstacle := passes.obstacle():
+        raise CheckError(f"a release is tested as a commit: {obstacle}")
+    passed = passes.since(since)
+    since = passes.short_name(since)
+    remaining = [suite for suite in chosen if suite.name not in passed]
+    print(f"{len(remaining)} of {len(chosen)} suites have not passed since {since}", flush=True)
+    if remaining:
+        run_and_summarise(remaining, passes)
+    passed = passes.since(since)
+    print("\nsuite           passed on")
+    for suite in chosen:
+        print(f"{suite.name:16}{passed.get(suite.name, '-')[:8]}")
+    if missing := [suite.name for suite in chosen if suite.name not in passed]:
+        print(f"\nFAILED, or the checkout changed during the run: {' '.join(missing)}")
+        print(f"Commit the fix, and continue with: tests/run release --since {since}")
+    return 1 if missing else 0
+
+
+def run_and_summarise(chosen: Sequence[Suite], passes: Passes) -> int:
+    began = time.monotonic()
+    results = run_suites(chosen, passes)
     return summarise(results, time.monotonic() - began)
 
 
 def summarise(results: list[SuiteResult], seconds: float) -> int:
-    """Prints the time of each suite and the totals, and returns the exit code."""
+    """Prints the times of each suite and the totals, and returns the exit code."""
     totals = Totals()
-    print("\nsuite           time")
+    print("\nsuite           wall    CPU  cores")
     for result in results:
-        print(f"{result.name:14}{clock_time(result.seconds):>6}  {'FAILED' if result.totals.failed else 'ok'}")
+        times = result.times
+        columns = f"{clock_time(times.wall):>6}{clock_time(times.cpu):>7}{times.cpu / max(times.wall, 1):>7.1f}"
+        print(f"{result.name:14}{columns}  {'FAILED' if result.totals.failed else 'ok'}")
         totals.add(result.totals)
     print(f"{'in all':14}{clock_time(seconds):>6}  with installing and building; suites overlap\n")
     if failed := [result.name for result in results if result.totals.failed]:
@@ -47,7 +85,7 @@ def summarise(results: list[SuiteResult], seconds: float) -> int:
     return 1 if totals.failed else 0
 
 
-def parse_arguments() -> tuple[list[Suite], bool]:
+def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
     tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
     listing = "\n\n".join(
         f"{tier} suites:\n" + "\n".join(f"  {suite.name:15}{suite.summary}" for suite in members)
@@ -56,13 +94,19 @@ def parse_arguments() -> tuple[list[Suite], bool]:
     parser = argparse.ArgumentParser(
         prog="tests/run", description=DESCRIPTION, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, a tier, or `full`")
+    parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite or a tier")
     parser.add_argument("--install", action="store_true", help="only install what the suites need")
+    parser.add_argument("--list", action="store_true", help="only print the names of the suites")
+    parser.add_argument("--since", metavar="COMMIT", help="with `release`: also skip the suites that passed on COMMIT or later")
     known = {suite.name: [suite] for members in tiers.values() for suite in members}
-    known |= {**tiers, "full": suites.FULL}
+    known |= {**tiers, "full": suites.FULL, "release": suites.RELEASE}
     arguments = parser.parse_args()
     names = arguments.names or ["default"]
     for name in names:
         if name not in known:
             parser.error(f"unknown suite {name!r}; choose from {', '.join(known)}")
-    return list(dict.fromkeys(suite for name in names for suite in known[name])), arguments.install
+    if "release" in names and len(names) > 1:
+        parser.error("run `release` on its own: it would skip the other suites if they have passed")
+    if arguments.since and "release" not in names:
+        parser.error("--since applies only to `release`")
+    return list(dict.fromkeys(suite for name in names for suite in known[name])), arguments

@@ -7,6 +7,7 @@ import threading
 from pathlib import Path
 
 from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError
+from .timing import wait
 
 # The same directory as in tests/src/node.rs.
 CACHE = TARGET / "tmp" / "muster" / "plugin-cache"
@@ -38,6 +39,7 @@ def fill(binary: Path = MUSTER) -> None:
                 log = ""
                 for line in node.stdout or ():
                     if line.startswith("muster ready "):
+                        wait(node, timeout_seconds=0)
                         return
                     log += line
                 raise CheckError(f"the node that compiles the bundled plugins did not start:\n{log}")

@@ -3,17 +3,17 @@
 import json
 import re
 import subprocess
-import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
-from .commands import ENVIRONMENT, ROOT, TARGET, CheckError, output
+from .commands import ENVIRONMENT, ROOT, CheckError, output, output_lines
+from .report import LOGS, report
+from .timing import Stopwatch, wait
 
 END_TO_END = "muster-tests"
-LOGS = TARGET / "test-logs"
 # A program that takes longer than this hangs.
 TIMEOUT_SECONDS = 20 * 60
 DOC_EXAMPLE = re.compile(r"^\s*//[/!] *```|doc = include_str!", re.MULTILINE)
@@ -57,40 +57,56 @@ def packages() -> list[dict[str, Any]]:
     return list(json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))["packages"])
 
 
-def end_to_end_names() -> list[str]:
-    """Returns the programs in tests/tests, which test the binary."""
-    targets = next(package["targets"] for package in packages() if package["name"] == END_TO_END)
-    return [target["name"] for target in targets if target["kind"] == ["test"]]
+def program_name(package: str, target: Mapping[str, Any]) -> str:
+    name: str = target["name"] if target["kind"] == ["test"] else "lib"
+    return name if package == END_TO_END and name != "lib" else f"{package}/{name}"
+
+
+def is_end_to_end(name: str) -> bool:
+    """Returns whether this program is in tests/tests, and so tests the binary."""
+    return "/" not in name
+
+
+def integration_test_names() -> list[str]:
+    """Returns the programs in the packages' `tests` directories."""
+    targets = ((package["name"], target) for package in packages() for target in package["targets"])
+    return [program_name(package, target) for package, target in targets if target["kind"] == ["test"]]
 
 
 def build_node() -> None:
     output("cargo", "build", "--locked")
 
 
-def build_end_to_end(names: Sequence[str]) -> list[Program]:
-    return build_tests(f"--package={END_TO_END}", *(f"--test={name}" for name in names))
+def build_named(names: Sequence[str]) -> list[Program]:
+    """Builds these integration tests."""
+    targets: dict[str, list[str]] = {}
+    for name in names:
+        package, _, target = name.rpartition("/")
+        targets.setdefault(package or END_TO_END, []).append(f"--test={target}")
+    built = (program for package, tests in targets.items() for program in build_tests(f"--package={package}", *tests))
+    return sorted(built, key=lambda program: program.name)
 
 
-def build_crate_tests() -> list[Program]:
-    """Builds all other test programs, except those of the benchmarks, which the suite `bench` runs."""
-    harness = build_tests(f"--package={END_TO_END}", "--lib")
-    return harness + build_tests("--workspace", f"--exclude={END_TO_END}", "--exclude=muster-bench", "--tests")
+def build_crate_tests(on_built: Callable[[Program], None]) -> None:
+    """Builds all programs but the end-to-end tests, and those of the benchmarks, which the suite `bench` runs."""
+    for selection in (
+        ("--workspace", f"--exclude={END_TO_END}", "--exclude=muster-bench", "--tests"),
+        (f"--package={END_TO_END}", "--lib"),
+    ):
+        for program in build_tests(*selection):
+            on_built(program)
 
 
-def build_tests(*selection: str) -> list[Program]:
-    messages = output("cargo", "test", "--locked", "--no-run", "--message-format=json-render-diagnostics", *selection)
+def build_tests(*selection: str) -> Iterator[Program]:
+    """Yields each program as soon as it is built."""
     names = {package["id"]: package["name"] for package in packages()}
-    programs = []
-    for message in map(json.loads, messages.splitlines()):
-        if not (message.get("executable") and message["profile"]["test"]):
-            continue
-        package, target = names[message["package_id"]], message["target"]
-        name = target["name"] if target["kind"] == ["test"] else "lib"
-        if package != END_TO_END or name == "lib":
-            name = f"{package}/{name}"
-        executable, directory = Path(message["executable"]), Path(message["manifest_path"]).parent
-        programs.append(Program(name, executable, directory, list_tests(executable, directory)))
-    return sorted(programs, key=lambda program: program.name)
+    messages = output_lines("cargo", "test", "--locked", "--no-run", "--message-format=json-render-diagnostics", *selection)
+    for message in map(json.loads, messages):
+        if message.get("executable") and message["profile"]["test"]:
+            name = program_name(names[message["package_id"]], message["target"])
+            executable = Path(message["executable"])
+            directory = Path(message["manifest_path"]).parent
+            yield Program(name, executable, directory, list_tests(executable, directory))
 
 
 def list_tests(executable: Path, directory: Path) -> tuple[str, ...]:
@@ -98,12 +114,19 @@ def list_tests(executable: Path, directory: Path) -> tuple[str, ...]:
     return tuple(line.removesuffix(": test") for line in lines if line.endswith(": test"))
 
 
-def run_tests(program: Program, tests: Sequence[str], threads: int, label: str) -> Totals:
+def run_tests(
+    program: Program,
+    tests: Sequence[str],
+    threads: int,
+    label: str,
+    env: Mapping[str, str],
+    timeout_seconds: int = TIMEOUT_SECONDS,
+) -> Totals:
     """Runs each of `tests` once, and prints one line; after a failure, also the output of the failed tests."""
     command = [str(program.executable), f"--test-threads={threads}", "--exact", *tests]
     # Cargo sets this for tests. Cargo itself must not get it, or it compiles ring and all that depends on it again.
-    environment = {"CARGO_MANIFEST_DIR": str(program.directory)}
-    return run_logged(command, program.directory, environment, label, expected=len(tests))
+    environment = {**env, "CARGO_MANIFEST_DIR": str(program.directory)}
+    return run_logged(command, program.directory, environment, label, len(tests), timeout_seconds)
 
 
 def run_doc_tests() -> Totals:
@@ -117,26 +140,25 @@ def run_doc_tests() -> Totals:
     return run_logged(["cargo", "test", "--locked", "--doc", *selection], ROOT, {}, "doc-tests", expected=None)
 
 
-def run_logged(command: Sequence[str], directory: Path, env: Mapping[str, str], label: str, expected: int | None) -> Totals:
+def run_logged(
+    command: Sequence[str],
+    directory: Path,
+    env: Mapping[str, str],
+    label: str,
+    expected: int | None,
+    timeout_seconds: int = TIMEOUT_SECONDS,
+) -> Totals:
     """Runs a command that prints libtest's summary. A crash, or a test without a result, counts as a failure."""
     LOGS.mkdir(parents=True, exist_ok=True)
     log = LOGS / f"{re.sub('[^a-zA-Z0-9_-]+', '.', label)}.log"
-    began = time.monotonic()
+    stopwatch = Stopwatch()
     with log.open("w") as file:
-        try:
-            status = subprocess.run(
-                command,
-                cwd=directory,
-                env={**ENVIRONMENT, **env},
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=subprocess.STDOUT,
-                timeout=TIMEOUT_SECONDS,
-                check=False,
-            ).returncode
-        except subprocess.TimeoutExpired:
-            file.write(f"\nkilled after {TIMEOUT_SECONDS} s\n")
-            status = -1
+        process = subprocess.Popen(
+            command, cwd=directory, env={**ENVIRONMENT, **env}, stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT
+        )
+        status = wait(process, timeout_seconds)
+        if stopwatch.read().wall >= timeout_seconds:
+            file.write(f"\nkilled after {timeout_seconds} s\n")
     text = log.read_text(errors="replace")
     results = RESULT.findall(text)
     totals = Totals()
@@ -146,11 +168,11 @@ def run_logged(command: Sequence[str], directory: Path, env: Mapping[str, str], 
     is_complete = expected in (None, totals.passed + totals.failed + totals.skipped)
     if status != 0 or not is_complete:
         totals.failed = max(totals.failed, 1)
-    report = f"{'FAILED' if totals.failed else 'ok':6} {label}: {totals} ({time.monotonic() - began:.0f} s)"
+    details = ""
     if totals.failed:
-        details = [line for line in text.splitlines() if not line.endswith(" ... ok")]
-        report = "\n".join([*details, f"exit status {status}; full output in {log}", report])
-    print(report, flush=True)
+        lines = [line for line in text.splitlines() if not line.endswith(" ... ok")]
+        details = "\n".join([*lines, f"exit status {status}; full output in {log}", ""])
+    report(label, stopwatch.read(), bool(totals.failed), str(totals), details)
     return totals
 
 

@@ -7,10 +7,6 @@ from . import programs
 from .commands import MUSTER, ROOT, TARGET, run
 from .programs import Program, Totals
 
-# The rolling-upgrade drill starts from this commit.
-LAST_RELEASE = "d1fc8dab"
-LAST_RELEASE_BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
-
 
 def clear_sdk_results() -> None:
     shutil.rmtree(TARGET / "clients" / "results", ignore_errors=True)
@@ -26,7 +22,7 @@ def example_probes() -> None:
 
 @functools.cache
 def tour_program() -> Program:
-    return programs.build_end_to_end(["readme"])[0]
+    return programs.build_named(["readme"])[0]
 
 
 def build_tour() -> None:
@@ -47,11 +43,6 @@ def simulation_seeds() -> Totals:
     return programs.run_logged(command, ROOT, {"SEEDS": "200"}, "seeds", expected=None)
 
 
-def accident_seeds() -> Totals:
-    command = ["cargo", "test", "--locked", "--package=muster-tests", "--test=production", "accidents"]
-    return programs.run_logged(command, ROOT, {"SEEDS": "healthy,0,1,2,3,4,5,6,20"}, "accidents", expected=None)
-
-
 def build_benchmarks() -> None:
     run("cargo", "build", "--quiet", "--locked", "--workspace", "--bin", "muster-bench")
 
@@ -62,34 +53,15 @@ def build_benchmark_tests() -> None:
 
 @functools.cache
 def benchmark_programs() -> list[Program]:
-    return programs.build_tests("--package=muster-bench")
+    return list(programs.build_tests("--package=muster-bench"))
 
 
 def benchmark_tests() -> Totals:
     totals = Totals()
     for program in benchmark_programs():
-        totals.add(programs.run_tests(program, program.tests, 2, f"bench {program.name}"))
+        totals.add(programs.run_tests(program, program.tests, 2, f"bench {program.name}", {}))
     return totals
 
 
 def short_benchmarks() -> None:
     run(MUSTER.with_name("muster-bench"), "--quick", "--muster", MUSTER)
-
-
-def build_last_release() -> None:
-    """Builds the last release once, from its own sources."""
-    if LAST_RELEASE_BINARY.exists():
-        return
-    source = LAST_RELEASE_BINARY.parent
-    source.mkdir(parents=True, exist_ok=True)
-    run("git", "archive", f"--output={source}.tar", LAST_RELEASE)
-    run("tar", "-xf", f"{source}.tar", cwd=source)
-    run("cargo", "build", "--locked", cwd=source, env={"CARGO_TARGET_DIR": str(source / "target")})
-    shutil.move(source / "target" / "debug" / "muster", LAST_RELEASE_BINARY)
-
-
-def rolling_upgrade() -> Totals:
-    """Runs the end-to-end tests that are ignored because they need the last release."""
-    selection = ["--package=muster-tests", "--test=clients", "--test=conformance", "--test=cluster"]
-    command = ["cargo", "test", "--locked", "--no-fail-fast", *selection, "--", "--ignored", "--test-threads=1"]
-    return programs.run_logged(command, ROOT, {"MUSTER_RELEASE_BIN": str(LAST_RELEASE_BINARY)}, "upgrade", expected=None)

@@ -8,23 +8,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from . import checks, console, layout, manual, platforms, programs, scenarios
+from . import checks, console, last_release, layout, manual, platforms, programs, scenarios
+from .machine import BASE_CORES
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
 
-
-class Lane(Enum):
-    """Suites of one lane run in order, beside those of the other lanes."""
-
-    # Tests of real processes, which mostly wait for them.
-    WAITING = auto()
-    # Tests that keep a core busy.
-    COMPUTING = auto()
-    # Tests that only wait for timers.
-    IDLE = auto()
-    # Steps without a deadline, at the lowest priority.
-    BACKGROUND = auto()
+# The reservation of a suite that cannot share its cores. For example, a stalled leader would lose its election.
+OWN_CORES = BASE_CORES
+# Instead of a reservation: steps without a deadline, which need no node and run at the lowest priority.
+BACKGROUND = None
 
 
 class Load(Enum):
@@ -42,7 +35,8 @@ class Suite:
 
     name: str
     summary: str
-    lane: Lane
+    # The cores that it reserves: its CPU time divided by its wall time, which the summary of a run prints.
+    cores: float | None
     # arguments of tests/install
     tools: tuple[str, ...] = ()
     # end-to-end tests
@@ -51,9 +45,14 @@ class Suite:
     excluded_tests: tuple[str, ...] = ()
     # how many run at once, instead of THREADS
     threads: int | None = None
+    # whether the threads and the reservation grow with the machine
+    scales: bool = False
+    # for its test programs
+    environment: tuple[tuple[str, str], ...] = ()
+    timeout_seconds: int = programs.TIMEOUT_SECONDS
     # also the end-to-end tests that no extended suite names
     runs_remaining_tests: bool = False
-    # the tests of all other packages
+    # likewise, the tests of all other packages
     runs_crate_tests: bool = False
     # before any suite starts, before this suite's tests, and after them
     build: tuple[Step, ...] = ()
@@ -61,8 +60,8 @@ class Suite:
     steps: tuple[Step, ...] = ()
 
     @property
-    def needs_node(self) -> bool:
-        return self.lane is not Lane.BACKGROUND
+    def is_background(self) -> bool:
+        return self.cores is BACKGROUND
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
@@ -101,7 +100,7 @@ DEFAULT = [
     Suite(
         "lint",
         "rustfmt, frozen interfaces, module cycles, coverage of Nacos's behaviour",
-        Lane.BACKGROUND,
+        cores=BACKGROUND,
         steps=(
             checks.rustfmt,
             layout.rust_layout,
@@ -109,21 +108,21 @@ DEFAULT = [
             checks.unified_features,
             checks.module_cycles,
             checks.statements,
+            checks.runner_tests,
         ),
     ),
     Suite(
         "unit",
         "each crate's tests: properties, simulations, kills of the store, plugins in the real host, fuzz targets",
-        Lane.COMPUTING,
-        tools=("mariadb",),
+        cores=OWN_CORES,
         runs_crate_tests=True,
         steps=(programs.run_doc_tests,),
     ),
     Suite(
         "node",
-        "the real binary: conformance, kills, MariaDB, the README, two SDKs, a leader kill",
-        Lane.WAITING,
-        tools=("mariadb", "python-http", "python-3"),
+        "the real binary: conformance, kills, the README, two SDKs, a leader kill",
+        cores=1,
+        tools=("python-http", "python-3"),
         tests=(
             *(f"clients::{sdk}::{scenario}" for sdk in ("python_http", "python_3") for scenario in QUICK_SCENARIOS),
             "clients::drills::writes_resume_after_the_leader_is_killed",
@@ -136,7 +135,7 @@ EXTENDED = [
     Suite(
         "checks",
         "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, workflows",
-        Lane.BACKGROUND,
+        cores=BACKGROUND,
         tools=("linters",),
         steps=(
             checks.clippy,
@@ -153,14 +152,14 @@ EXTENDED = [
     Suite(
         "docs",
         "links in the docs, the book, the pages that alerts and messages name, the code blocks of Chinese pages",
-        Lane.BACKGROUND,
+        cores=BACKGROUND,
         tools=("book", "lychee"),
         steps=(checks.links, manual.book, manual.cited_headings, manual.translations),
     ),
     Suite(
         "realtime",
         "Nacos's default timers, of up to three minutes, in real time",
-        Lane.IDLE,
+        cores=0,
         tests=(
             *(f"conformance::heartbeats::{name}_*" for name in ("n096", "n098", "n106", "n107", "paused_node")),
             "conformance::config_listen::c055_*",
@@ -177,7 +176,7 @@ EXTENDED = [
     Suite(
         "sdks",
         "every feature of the Java 1.4, Java 2 and Go SDKs; logins and TLS; the admin SDK",
-        Lane.WAITING,
+        cores=1,
         tools=tuple(tool for tool in SDK_TOOLS if tool not in ("rust-grpc", "node-http")),
         tests=sdk_tests("java-http", "java-2", "go-grpc"),
         excluded_tests=EVERY_SDK,
@@ -185,21 +184,21 @@ EXTENDED = [
     Suite(
         "authoring",
         "the plugin tutorial, templates and conformance",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tests=("tutorial::*", "plugin_check::*"),
         excluded_tests=PLUGIN_SERIES,
     ),
     Suite(
         "languages",
         "a plugin in C, and one that misbehaves at random",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("toolchains",),
         tests=("probes::projects::*_in_c_*", "probes::chaos::*"),
     ),
     Suite(
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("kubernetes", "packaging"),
         build=(scenarios.build_tour,),
         steps=(scenarios.deployment,),
@@ -207,14 +206,14 @@ EXTENDED = [
     Suite(
         "cli",
         "the command line, and shipping plugins through a real OCI registry",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("oci-registry",),
         tests=("cli::*",),
     ),
     Suite(
         "manual",
         "the commands of the manual, except those that `production` and `authoring` run",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("dns", "oci-registry", "postgresql", "recipes", "toolchains"),
         tests=("manual::*",),
     ),
@@ -223,7 +222,7 @@ EXTENDED = [
         "cluster",
         "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
         # Beside another suite, a leader can stall for longer than the election timeout.
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("faketime",),
         tests=("cluster::*",),
         excluded_tests=PLUGIN_SERIES,
@@ -231,7 +230,7 @@ EXTENDED = [
     Suite(
         "production",
         "examples/production: its README, the manual's commands and recipes, and the accident drill with real SDKs",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("production", "java-2", "go-grpc"),
         tests=("production::*",),
         excluded_tests=("production::bindings::*",),
@@ -239,18 +238,18 @@ EXTENDED = [
     Suite(
         "servers",
         "the node and its bundled plugins against real third-party servers",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
         ),
-        tests=("servers::*",),
+        tests=("servers::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
         excluded_tests=("servers::states::*",),
     ),
     Suite(
         "states",
         "checks and recipes against real servers in their bad states",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
         tests=("servers::states::*",),
         excluded_tests=SLOW_SERVERS,
@@ -260,18 +259,18 @@ EXTENDED = [
     Suite(
         "console",
         "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("console", "nginx", "ldap", "prometheus"),
         steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
     Suite(
         "spring",
         "Spring Cloud Alibaba applications, and Muster's reader against Spring's parsers and binder",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("spring-cloud", "ldap"),
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
-    Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
+    Suite("dubbo", "Dubbo 3 providers and consumers", cores=OWN_CORES, tools=("dubbo",), tests=("dubbo::*",)),
 ]
 
 # These do not fit into CI's time. In `tests/run full`, each replaces the extended suite of which it is the complete form.
@@ -279,16 +278,16 @@ COMPLETE = {
     "sdks": Suite(
         "all-sdks",
         "every feature of nine unmodified SDKs in five languages, and the compatibility matrix",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=SDK_TOOLS,
         tests=sdk_tests(*SDKS),
-        before=(scenarios.clear_sdk_results,),
+        build=(scenarios.clear_sdk_results,),
         steps=(scenarios.compatibility_matrix,),
     ),
     "languages": Suite(
         "all-languages",
         "plugins in Rust, C, Go, JavaScript and Python",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("toolchains",),
         tests=("probes::*",),
         before=(scenarios.example_probes,),
@@ -299,7 +298,7 @@ LONG = [
     Suite(
         "drills",
         "clusters under load while leaders are lost, and members are cloned, replaced and added",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("java-3", "go-grpc", "python-http", "python-3"),
         tests=("clients::drills::*",),
         steps=(scenarios.drill_table,),
@@ -307,36 +306,46 @@ LONG = [
     Suite(
         "bench",
         "the benchmarks' own tests",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         build=(scenarios.build_benchmark_tests,),
         steps=(scenarios.benchmark_tests,),
     ),
-    Suite("rustdoc", "the documentation of all crates", Lane.BACKGROUND, steps=(checks.rustdoc,)),
-    Suite("seeds", "more seeds of the cluster simulation", Lane.BACKGROUND, steps=(scenarios.simulation_seeds,)),
+    Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
+    Suite("seeds", "more seeds of the cluster simulation", cores=BACKGROUND, steps=(scenarios.simulation_seeds,)),
     Suite(
         "plugin-series",
         "rollouts of generated wrong plugins; `plugin check` with every rule, and on all bundled plugins",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tests=PLUGIN_SERIES,
     ),
     Suite(
         "accidents",
-        "more seeds of the accident drill",
-        Lane.COMPUTING,
+        "the accident drill with every kind of fault",
+        cores=OWN_CORES,
         tools=("production", "java-2", "go-grpc"),
-        steps=(scenarios.accident_seeds,),
+        tests=("production::accidents::*",),
+        # The log then shows each seed as it runs.
+        environment=(("SEEDS", "all"), ("RUST_TEST_NOCAPTURE", "1")),
+        timeout_seconds=60 * 60,
     ),
     Suite(
         "bindings",
         "a check binding on examples/production, with Spring Cloud and Dubbo applications",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("production", "spring-cloud", "dubbo", "spring-actuator"),
         tests=("production::bindings::*",),
     ),
     Suite(
+        "gateway",
+        "Spring Cloud Gateway in front of 2,000 services",
+        cores=OWN_CORES,
+        tools=("spring-gateway",),
+        tests=("clients::gateway::*",),
+    ),
+    Suite(
         "short-bench",
         "the short form of the benchmarks, which shows that they run",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("nftables",),
         build=(scenarios.build_benchmarks,),
         steps=(scenarios.short_benchmarks,),
@@ -344,35 +353,41 @@ LONG = [
 ]
 FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED] + LONG
 
-ON_REQUEST = [
-    *COMPLETE.values(),
-    *LONG,
+# `tests/run release` adds these.
+BEFORE_RELEASE = [
     Suite(
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("postgresql", "dubbo", "recipes", "states", "slow-servers"),
         tests=SLOW_SERVERS,
     ),
     Suite(
         "restarts",
         "30 restarts of a node and of a cluster under 20 Java providers",
-        Lane.WAITING,
+        cores=1,
         tools=("java-2", "java-3"),
         tests=("clients::restarts::*",),
     ),
     Suite(
         "upgrade",
-        f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
-        Lane.WAITING,
+        f"a rolling upgrade under load from {last_release.LAST_RELEASE}, which it builds first",
+        cores=1,
         tools=("java-3", "go-grpc"),
-        build=(scenarios.build_last_release,),
-        steps=(scenarios.rolling_upgrade,),
+        build=(last_release.build_last_release,),
+        steps=(last_release.rolling_upgrade,),
     ),
+]
+RELEASE = FULL + BEFORE_RELEASE
+
+ON_REQUEST = [
+    *COMPLETE.values(),
+    *LONG,
+    *BEFORE_RELEASE,
     Suite(
         "platforms",
         "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
-        Lane.COMPUTING,
+        cores=OWN_CORES,
         tools=("book", "cross"),
         build=(platforms.build_for_arm64, platforms.install_with_cargo),
         steps=(platforms.tour_on_arm64, platforms.tour_after_cargo_install, platforms.check_for_macos),
@@ -380,7 +395,7 @@ ON_REQUEST = [
     Suite(
         "advisories",
         "known vulnerabilities in the crates and npm packages; needs the internet",
-        Lane.BACKGROUND,
+        cores=BACKGROUND,
         tools=("cargo-deny", "npm"),
         steps=(checks.crate_advisories, console.npm_advisories),
     ),
@@ -391,11 +406,9 @@ THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probe
 DEFAULT_THREADS = 2
 # Test programs of the crates that run at once. Those of the store mostly wait for timers and the disk.
 CRATE_PROGRAMS = 2
-# It takes as long as half of the others together, so it starts first.
-LONGEST_PROGRAM = "muster-raft/lib"
 
-# Tests that need the cores, or would delay timers that others observe. They run after the rest of their suite, and the
-# other lane pauses meanwhile.
+# Tests that need the cores, or would delay timers that others observe. They run after the rest of their suite, on
+# cores of their own.
 CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
@@ -427,25 +440,26 @@ EXTENDED_TESTS = [pattern for suite in EXTENDED + ON_REQUEST for pattern in suit
 
 
 def needs_program(suite: Suite, name: str) -> bool:
-    """Returns whether `suite` may run a test of this end-to-end program."""
-    has_remaining = suite.runs_remaining_tests and f"{name}::*" not in EXTENDED_TESTS
+    """Returns whether `suite` may run a test of this program, apart from `runs_crate_tests`."""
+    has_remaining = suite.runs_remaining_tests and programs.is_end_to_end(name) and f"{name}::*" not in EXTENDED_TESTS
     return has_remaining or any(pattern.startswith(f"{name}::") for pattern in suite.tests)
 
 
 def select(suite: Suite, program: Program, load: Load) -> list[str]:
     """Returns the tests of `program` with this load that `suite` runs."""
-    tests = set(program.tests if suite.runs_crate_tests else program.matching(suite.tests))
+    tests = set(program.matching(suite.tests))
     tests -= set(program.matching(suite.excluded_tests))
-    if suite.runs_remaining_tests:
+    takes_remaining = suite.runs_remaining_tests if programs.is_end_to_end(program.name) else suite.runs_crate_tests
+    if takes_remaining:
         tests |= set(program.tests) - set(program.matching(EXTENDED_TESTS))
     loads = dict.fromkeys(program.matching(CPU_HEAVY), Load.HEAVY) | dict.fromkeys(program.matching(EXCLUSIVE), Load.EXCLUSIVE)
     return sorted(test for test in tests if loads.get(test, Load.LIGHT) is load)
 
 
-def threads(suite: Suite, program: Program, load: Load) -> int:
+def threads(suite: Suite, program: Program, load: Load, scale: int) -> int:
     """Returns how many of these tests run at once."""
     light = suite.threads or THREADS.get(program.name, DEFAULT_THREADS)
-    return {Load.LIGHT: light, Load.HEAVY: HEAVY_THREADS, Load.EXCLUSIVE: 1}[load]
+    return {Load.LIGHT: light * scale, Load.HEAVY: HEAVY_THREADS, Load.EXCLUSIVE: 1}[load]
 
 
 def all_patterns() -> list[str]:

@@ -1,4 +1,4 @@
-//! Runs the client natively against a real MariaDB. `tests/run` installs Debian's `mariadb-server`. The
+//! Runs the client natively against a real MariaDB. `tests/run servers` installs it and runs this. The
 //! end-to-end test, with the component in a node and a replica, is in `tests/`.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
