@@ -10,9 +10,30 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  test:
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 5
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          suites=$(tests/run --list default extended | jq --raw-input . | jq --slurp --compact-output .)
+          echo "suites=$suites" >>"$GITHUB_OUTPUT"
+        shell: bash
+
+  # The suites of .ci/run, with a job for each.
+  test:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     container:
       # tests/install uses the packages of Debian 12.
       image: rust:1-bookworm
@@ -23,9 +44,16 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/tools
-      - run: .ci/run
+      - uses: Swatinem/rust-cache@v2
+        with:
+          # `unit` compiles the dependencies of all tests, and `checks` those of clippy.
+          shared-key: ${{ matrix.suite == 'checks' && 'checks' || 'tests' }}
+          save-if: ${{ github.ref == 'refs/heads/main' && (matrix.suite == 'unit' || matrix.suite == 'checks') }}
+      - run: tests/run "$SUITE"
+        env:
+          SUITE: ${{ matrix.suite }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: test-logs
+          name: test-logs-${{ matrix.suite }}
           path: target/test-logs
