@@ -65,6 +65,24 @@ test('a line never moves to another parent, even if the edits are apart', () => 
   }
 });
 
+test('an edit never moves to another list item that opens with the same line', () => {
+  for (const item of [
+    '  {\n    "id": "NAME",\n    "on": VALUE\n  },\n',
+    '<s>\n  <on>VALUE</on>\n  <id>NAME</id>\n</s>\n',
+    '[[s]]\nid = "NAME"\non = VALUE\n',
+    '[[s]]\nid = "NAME"\n[s.options]\non = VALUE\n',
+    '- kind: route\n  id: NAME\n  on: VALUE\n',
+  ]) {
+    const file = (names: string, off = ''): string =>
+      [...names].map((name) => item.replace('NAME', name).replace('VALUE', `${!off.includes(name)}`)).join('');
+    for (const order of ['acb', 'bac', 'bca', 'cab', 'cba']) {
+      const merged = merge(file('abc'), file('abc', 'b'), file(order));
+      expect(hasConflictMarkers(merged) || merged === file(order, 'b'), merged).toBe(true);
+    }
+    expect(merge(file('abc'), file('abc', 'b'), file('abc', 'c'))).toBe(file('abc', 'bc'));
+  }
+});
+
 test('an edit of a removed block conflicts although the block before it ends alike', () => {
   const hosts = (...names: string[]): string => names.map((name) => `Host ${name}\nPort 22\n`).join('');
   const draft = `${hosts('a', 'b')}Host c\nPort 2222\n${hosts('d')}`;

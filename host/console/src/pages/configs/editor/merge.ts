@@ -93,30 +93,51 @@ function addsOnlyEditsOf(type: ConfigType, original: string, side: string, other
   });
 }
 
-/** Returns how deeply a line is nested. A `[section]` is above all others, and a list may be as indented as its key. */
+/** Returns how deeply a line is nested. A list may be as indented as its key. */
 function depthOf(line: string): number {
-  return line.startsWith('[') ? -1 : line.search(/\S/) + Number(line.trimStart().startsWith('- '));
+  // A `[section]` is above `[section.part]`, and both are above all other lines.
+  if (line.startsWith('[')) return -1 / line.split('.').length;
+  return line.search(/\S/) + Number(line.trimStart().startsWith('- '));
 }
 
-/** Returns whether each line of `merged` stands under the same lines as in one of the `sides`. Needs no parser. */
+/** A line with the lines under it. */
+interface Block {
+  /** Equal for equal lines under equal parents. */
+  place: number;
+  depth: number;
+  descendants: number[];
+}
+
+/**
+ * Returns whether each line of `merged` stands under the same lines as in one of the `sides`. Needs no parser.
+ * A repeated line, such as the `{` of list items, identifies nothing, so its whole block must come from one side.
+ */
 function keepsParents(merged: string, sides: string[]): boolean {
-  // Each distinct line under distinct parents gets a number.
   const places = new Map<string, number>();
-  function addPlaces(content: string): void {
-    const parents: { depth: number; place: number }[] = [];
-    for (const line of split(content).filter((line) => /^\s*[^\s#]/.test(line))) {
+  const repeated = new Set<number>();
+  function blocksOf(content: string): Block[] {
+    const seen = new Set<number>();
+    const parents: Block[] = [];
+    const lines = split(content).filter((line) => /^\s*[^\s#]/.test(line));
+    return lines.map((line) => {
       const depth = depthOf(line);
       parents.length = parents.findLastIndex((parent) => parent.depth < depth) + 1;
       const path = `${parents.at(-1)?.place} ${line}`;
       const place = places.get(path) ?? places.size;
       places.set(path, place);
-      parents.push({ depth, place });
-    }
+      if (seen.has(place)) repeated.add(place);
+      seen.add(place);
+      for (const parent of parents) parent.descendants.push(place);
+      const block: Block = { place, depth, descendants: [] };
+      parents.push(block);
+      return block;
+    });
   }
-  sides.forEach(addPlaces);
-  const known = places.size;
-  addPlaces(merged);
-  return places.size === known;
+  const before = sides.flatMap(blocksOf);
+  const after = blocksOf(merged);
+  const identify = ({ place, descendants }: Block): string => `${place} ${repeated.has(place) ? descendants : ''}`;
+  const known = new Set(before.map(identify));
+  return after.every((block) => known.has(identify(block)));
 }
 
 /** Combines two sets of changes. Where they overlap and differ, both stand between conflict markers. */
