@@ -72,9 +72,9 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
     }
     let link = LinkStart::new(arguments).await?;
     let has_first_copy = link.as_ref().is_none_or(LinkStart::has_first_copy);
-    // One service must not keep a link from resuming. Its rounds report the service.
+    // One service or namespace must not keep a link from restarting. Its rounds report what is unreadable.
     let skip_unreadable_services =
-        arguments.follow && link.as_ref().is_some_and(|link| link.resumed.is_some());
+        arguments.follow && link.as_ref().is_none_or(|link| link.resumed.is_some());
     let records =
         source.read(Selection { configs: has_first_copy, skip_unreadable_services, ..selection.clone() });
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;

@@ -5,6 +5,7 @@ use super::target::is_bad_request;
 use crate::source::{Instance, ServiceName};
 use muster_api::import::{MEMBERS_NOT_SEEDED, PutSeeds, SeededInstance, SeededService, SkippedSeed};
 use muster_api::naming::{InstanceState, InstanceValues, OriginKind};
+use muster_api::views::{ListServiceSummaries, ServiceSummary};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use std::collections::BTreeMap;
@@ -38,6 +39,18 @@ fn seed(instance: &Instance) -> SeededInstance {
         metadata: Some(instance.metadata.iter().collect()),
         instance_id: None,
     }
+}
+
+/// Returns the services of a namespace in which the node may have copied instances.
+pub(super) async fn list_services(server: &NodeClient, namespace: &str) -> Result<Vec<ServiceName>, Failure> {
+    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
+    let services = server.call(&request).await?.data.services;
+    let name = |ServiceSummary { name, .. }| ServiceName {
+        namespace: namespace.to_owned(),
+        group: name.0.group().to_owned(),
+        name: name.0.name().to_owned(),
+    };
+    Ok(services.into_iter().filter(|service| service.ephemeral).map(name).collect())
 }
 
 /// Returns the copied instances that the node lists for `service`, as the source had them.

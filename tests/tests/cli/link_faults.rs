@@ -1,4 +1,4 @@
-//! A two-way link while a part of Nacos fails. Each mock is a server of Nacos, and a node keeps their data.
+//! A link while a part of Nacos fails. Each mock is a server of Nacos, and a node keeps their data.
 
 use super::DEADLINE;
 use super::import::start;
@@ -20,12 +20,15 @@ fn server_of(nacos: &Node) -> MockNacos {
     server
 }
 
-/// Starts a link that keeps a missing instance beyond every deadline, and waits until it prints `state`.
-fn link(node: &Node, servers: &[MockNacos], state: &str) -> Process {
-    const FLAGS: &str = "--follow --two-way --skip-users --interval 100ms --refill-time 1h";
+fn start_import(node: &Node, servers: &[MockNacos], flags: &str) -> Process {
     std::fs::write(node.directory().join("password"), PASSWORD).expect("written");
     let urls = Vec::from_iter(servers.iter().map(MockNacos::url)).join(",");
-    let link = start(node, &format!("{urls} --source-user nacos --source-password-file password {FLAGS}"));
+    start(node, &format!("{urls} --source-user nacos --source-password-file password --skip-users {flags}"))
+}
+
+/// Starts a link that keeps a missing instance beyond every deadline, and waits until it prints `state`.
+fn link(node: &Node, servers: &[MockNacos], state: &str) -> Process {
+    let link = start_import(node, servers, "--follow --two-way --interval 100ms --refill-time 1h");
     wait_for_line(&link.log, &format!("{state}; changes copied"), DEADLINE);
     link
 }
@@ -127,6 +130,51 @@ fn an_unreadable_namespace_freezes_only_itself() {
         wait_for_ports(&node, service, &[1]);
     }
     prints(&node, 0, "instance list db -n dev", "127.0.0.1:3");
+}
+
+#[test]
+fn a_link_restarts_while_a_namespace_is_unreadable() {
+    const BROKEN: &str = "/v3/admin/ns/service/list?namespaceId=public";
+    let (nacos, node) = (start_node(), start_node());
+    let servers = [server_of(&nacos)];
+    nacos.post("/nacos/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev").data();
+    let _frozen = provider(&nacos, "cart", 2);
+    exits(&nacos, 0, "instance register db 127.0.0.1:3");
+    stop(link(&node, &servers, "caught up"));
+    servers[0].respond(BROKEN, 500, "broken");
+
+    let second = link(&node, &servers, "incomplete");
+    wait_for_status(&node, "unreadable in Nacos: namespace public", true);
+    wait_for_status(&node, "Providers in Nacos: 1", true);
+    let _late = [provider(&node, "web", 1), provider(&nacos, "cart", 5)];
+    exits(&nacos, 0, "instance register queue 127.0.0.1:4 -n dev");
+    wait_for_ports(&node, "queue&namespaceId=dev", &[4]);
+    wait_for_ports(&nacos, "web", &[1]);
+    wait_for_ports(&node, "cart", &[2]);
+    wait_for_ports(&node, "db", &[3]);
+    servers[0].restore(BROKEN);
+    wait_for_line(&second.log, "caught up", DEADLINE);
+    wait_for_ports(&node, "cart", &[2, 5]);
+}
+
+#[test]
+fn an_unreadable_service_stops_an_import_but_not_a_one_way_link() {
+    const BROKEN: &str = "/v3/admin/ns/service?serviceName=db";
+    let (nacos, node) = (start_node(), start_node());
+    let servers = [server_of(&nacos)];
+    let _provider = provider(&nacos, "web", 1);
+    exits(&nacos, 0, "instance register db 127.0.0.1:3");
+    servers[0].respond(BROKEN, 500, "broken");
+    let (status, output) = start_import(&node, &servers, "--apply").finish(DEADLINE);
+    assert!(status.code() == Some(1) && output.contains("HTTP 500"), "{output}");
+
+    let link = start_import(&node, &servers, "--follow --interval 100ms");
+    let line = wait_for_line(&link.log, "incomplete; changes copied", DEADLINE);
+    assert!(line.contains("unreadable in Nacos: service public/DEFAULT_GROUP/db"), "{line}");
+    wait_for_ports(&node, "web", &[1]);
+    servers[0].restore(BROKEN);
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    wait_for_ports(&node, "db", &[3]);
 }
 
 #[test]

@@ -68,7 +68,7 @@ impl Follower<'_> {
         lane: &mut ServiceLane,
         link: Option<&InstanceLink>,
     ) -> Result<SourceServices, Stop> {
-        let ServiceLane { bases, cache, refill, .. } = lane;
+        let ServiceLane { bases, cache, refill, rounds, .. } = lane;
         let started = link.map(InstanceLink::now);
         refill.begin_reading(Instant::now());
         let read = cache.refresh(self.source, &self.selection).await;
@@ -96,6 +96,9 @@ impl Follower<'_> {
                 refill.restore(name.clone(), seeds::read_copied(self.server, name).await?);
             }
         }
+        for namespace in cache.unreadable_namespaces().filter(|_| *rounds == 0 || lacks_history) {
+            self.restore_namespace(namespace, refill).await?;
+        }
         let unseen = refill.complete(&mut services, |name| cache.is_unreadable(name), Instant::now());
         if unseen > 0 {
             let item = format!(
@@ -110,6 +113,19 @@ impl Follower<'_> {
         Ok(services)
     }
 
+    /// Takes over what an earlier link has copied from a namespace that this one cannot list.
+    async fn restore_namespace(&self, namespace: &str, refill: &mut Refill) -> Result<(), Failure> {
+        let mut names = seeds::list_services(self.server, namespace).await?;
+        names.retain(|name| !refill.knows(name));
+        for name in names {
+            let copied = seeds::read_copied(self.server, &name).await?;
+            if !copied.is_empty() {
+                refill.restore(name, copied);
+            }
+        }
+        Ok(())
+    }
+
     async fn copy_services(&self, lane: &mut ServiceLane, link: Option<&InstanceLink>) -> Result<(), Stop> {
         let source = self.read_services(lane, link).await?;
         let instances = source.0.values().flat_map(|(_, instances)| instances);
@@ -120,6 +136,8 @@ impl Follower<'_> {
         // Without bases, whatever differs may have been changed on Muster.
         let bases = lane.bases.get_or_insert_with(|| listed.clone());
         let previous = std::mem::replace(&mut lane.previous, listed.clone());
+        let frozen = previous.iter().filter(|(name, _)| lane.cache.is_unreadable(name));
+        lane.previous.extend(frozen.map(|(name, service)| (name.clone(), service.clone())));
         // What Nacos lacks just after an outage does not count as removed.
         let previous = if lane.refill.lacks_history { bases.clone() } else { previous };
         let written = self.write_services(listed, previous, bases, &lane.cache).await;

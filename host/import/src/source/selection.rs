@@ -18,7 +18,7 @@ pub struct Selection {
     pub history_since: Option<Millis>,
     /// Leave out what [`is_dubbo_metadata`] matches.
     pub skip_dubbo_metadata: bool,
-    /// Leave out a service that a running server fails to return, instead of failing.
+    /// Leave out the services that a running server fails to list or return, instead of failing.
     pub skip_unreadable_services: bool,
     /// Ids of the namespaces to read. Empty means all.
     pub namespaces: Vec<String>,

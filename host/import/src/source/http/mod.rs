@@ -124,6 +124,7 @@ impl Server {
         match self.0.service_names(PUBLIC).await {
             // The user may be limited to other namespaces.
             Ok(_) | Err(Error::Forbidden { .. }) => Ok(()),
+            Err(_) if self.0.lists_any_services().await => Ok(()),
             Err(error) => Err(error),
         }
     }

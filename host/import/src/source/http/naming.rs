@@ -8,7 +8,7 @@ use crate::source::error::Error;
 use crate::source::notice::NoticeKind;
 use crate::source::record::{Instance, Service, ServiceName};
 use muster_core::config::canonical_namespace;
-use muster_core::ids::GROUP_SEPARATOR;
+use muster_core::ids::{GROUP_SEPARATOR, PUBLIC};
 use muster_core::instance::KEY_COPY;
 use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
 use serde_json::Value;
@@ -172,6 +172,15 @@ impl Api {
             }
         }
         false
+    }
+
+    /// Like [`Self::lists_services`], for all namespaces that the server names.
+    pub(super) async fn lists_any_services(&self) -> bool {
+        let Ok(created) = self.namespaces().await else { return false };
+        let mut ids = vec![PUBLIC.to_owned()];
+        ids.extend(created.namespaces.into_iter().map(|namespace| namespace.id));
+        ids.extend(self.service_namespaces().await.unwrap_or_default());
+        self.lists_services(&ids).await
     }
 
     /// Returns the instances of all services of a namespace from one request, or `None` if the server cannot.

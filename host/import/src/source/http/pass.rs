@@ -118,7 +118,7 @@ impl Pass<'_> {
                 continue;
             }
             if api.digests(&id).await?.is_empty()
-                && (!api.has_naming || api.service_names(&id).await?.is_empty())
+                && (!api.has_naming || self.service_names(&id).await?.is_some_and(|names| names.is_empty()))
             {
                 return Err(Error::Options(format!("the source has no namespace with the id {id}")));
             }
@@ -194,10 +194,19 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// Returns `None` if the namespace is skipped as unreadable.
+    async fn service_names(&self, namespace: &str) -> Result<Option<Vec<ServiceName>>, Error> {
+        let read = self.api.service_names(namespace).await;
+        let is_skipped =
+            self.selection.skip_unreadable_services && read.is_err() && self.api.lists_any_services().await;
+        if is_skipped { Ok(None) } else { read.map(Some) }
+    }
+
     async fn services(&mut self, namespace: &str) -> Result<(), Error> {
         let api = self.api;
         let may_skip = self.selection.skip_unreadable_services;
-        let mut services = Prefetch::new(api.service_names(namespace).await?.into_iter().map(|name| {
+        let Some(names) = self.service_names(namespace).await? else { return Ok(()) };
+        let mut services = Prefetch::new(names.into_iter().map(|name| {
             let api = Arc::clone(api);
             async move {
                 let read = api.service(&name).await;

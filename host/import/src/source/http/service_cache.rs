@@ -100,8 +100,6 @@ impl ServiceCache {
         for namespace in &self.followed {
             match unless_down(api, &self.followed, self.list(api, namespace).await).await? {
                 Ok(services) => listed.extend(services),
-                // It is not known yet which services would have to be kept.
-                Err(error) if self.readings == 0 => return Err(error),
                 Err(error) => drop(self.unreadable_namespaces.insert(namespace.clone(), error)),
             }
         }
@@ -187,6 +185,11 @@ impl ServiceCache {
     pub fn is_unreadable(&self, service: &ServiceName) -> bool {
         self.unreadable_services.contains_key(service)
             || self.unreadable_namespaces.contains_key(&service.namespace)
+    }
+
+    /// Returns the namespaces whose services could not be listed.
+    pub fn unreadable_namespaces(&self) -> impl Iterator<Item = &String> {
+        self.unreadable_namespaces.keys()
     }
 
     /// Returns the services that were listed, but could not be read.
