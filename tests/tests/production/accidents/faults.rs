@@ -12,7 +12,7 @@ use muster_tests::observe::ELECTION_TIMEOUT;
 use muster_tests::process::{limit_file_size, run};
 use muster_tests::production::{MEMBERS, PORT};
 use muster_tests::wait::ensure;
-use muster_tests::{Http, Request, eventually, name};
+use muster_tests::{Http, Reply, Request, eventually, name};
 use std::process::Command;
 use std::time::Duration;
 
@@ -252,16 +252,8 @@ impl Fault {
                 let read = format!("{CONFIGS}&dataId=none&username=owner&password={password}");
                 (0..MEMBERS.len()).for_each(|_| drop(send("", &site.proxy, "GET", &read)));
             }
-            Self::ForeignMember => {
-                let address = deployment.address_of(SPARE);
-                let instance = format!("namespaceId=prod&serviceName={HEARTBEATING}&ip={address}&port=1");
-                let register = Request::new("POST", format!("/nacos/v1/ns/instance?{instance}"))
-                    .header("Authorization", &format!("Bearer {}", site.pipeline));
-                eventually(ELECTION_TIMEOUT, || {
-                    let reply = Http { addr: (address, PORT).into() }.send(&register);
-                    ensure(reply.status == 200, || format!("the spare: {reply:?}"))
-                });
-            }
+            // It serves again while the members are down. The oracle judges whether they get its instance.
+            Self::ForeignMember => drop(register_at_spare(site)),
             _ => {}
         }
     }
@@ -355,7 +347,7 @@ fn rotate_key_without(site: &Site, applications: &Applications<'_>, absent: usiz
     });
 }
 
-/// Restores a backup on a spare machine, with a copy of the first member's files.
+/// Restores a backup on a spare machine, with a copy of the first member's files, and waits until it withdraws.
 fn start_spare(site: &Site) {
     let (deployment, address) = (&site.deployment, site.deployment.address_of(SPARE));
     let spare = deployment.path(SPARE);
@@ -374,9 +366,29 @@ fn start_spare(site: &Site) {
         let text = text.replace(&site.members[0].addr.to_string(), &format!("{address}:{PORT}"));
         text.replace("plaintext = false", "plaintext = true")
     });
-    edit("cluster.conf", &|text| format!("{text}{address}:{PORT}\n"));
+    // It starts alone, so that it has a client when it meets the cluster.
+    let members = std::fs::read_to_string(spare.join("cluster.conf")).expect("the copy");
+    edit("cluster.conf", &|_| format!("{address}:{PORT}\n"));
     site.cli(0, &["backup", "--out", &format!("{SPARE}/backup")]).expect("a backup");
     let mut restore = Command::new(binary());
     run(restore.args(["restore", "backup", "--data-dir", "data"]).current_dir(&spare), START_DEADLINE);
     deployment.start(SPARE, &[]);
+    let await_reply = |status: u16, text: &str| {
+        eventually(ELECTION_TIMEOUT, || {
+            let reply = register_at_spare(site);
+            ensure(reply.status == status && reply.body.contains(text), || format!("the spare: {reply:?}"))
+        });
+    };
+    await_reply(200, "ok");
+    // A restored node yields to a quorum of the members that it lists.
+    edit("cluster.conf", &|own| format!("{members}{own}"));
+    await_reply(503, "the other members reject it");
+}
+
+fn register_at_spare(site: &Site) -> Reply {
+    let address = site.deployment.address_of(SPARE);
+    let instance = format!("namespaceId=prod&serviceName={HEARTBEATING}&ip={address}&port=1");
+    let register = Request::new("POST", format!("/nacos/v1/ns/instance?{instance}"))
+        .header("Authorization", &format!("Bearer {}", site.pipeline));
+    Http { addr: (address, PORT).into() }.send(&register)
 }
