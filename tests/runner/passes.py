@@ -21,6 +21,8 @@ class Passes:
         """Returns why a run would say nothing about a commit."""
         if overrides := [name for name in OVERRIDES if name in os.environ]:
             return f"unset {' and '.join(overrides)}"
+        if not (self._checkout / ".git").exists():
+            return "run it in a Git clone"
         if changes := self._git("status", "--porcelain"):
             return f"commit or remove these changes:\n{changes}"
         return None
@@ -45,7 +47,7 @@ class Passes:
         return {suite: commit for suite, commit in recorded.items() if commit in commits}
 
     def short_name(self, revision: str) -> str:
-        return self._git("rev-parse", "--short=8", revision)
+        return self._git("rev-parse", "--short=8", f"{revision}^{{commit}}")
 
     def _current_commit(self) -> str | None:
         return None if self.obstacle() else self._git("rev-parse", "HEAD")
