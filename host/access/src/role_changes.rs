@@ -4,17 +4,74 @@
 //! the role is then deleted as in that release, and the loss is reported.
 
 use crate::{AccessControl, AccessError};
-use muster_core::access::{AccessCommand, Role};
+use muster_core::access::{AccessCommand, Permission, Role};
 use muster_core::persist::Command;
-use muster_core::persist::outcome::CommandOutcome;
+use muster_core::persist::outcome::{CommandOutcome, DeleteUserOutcome, UnassignRoleOutcome, UpdateOutcome};
 use muster_raft::ProposeError;
 
 /// The number of roles whose permissions were deleted with their last user.
 pub(crate) type LostRoles = usize;
 
 impl AccessControl {
+    /// Deletes a user. Succeeds if there is no such user.
+    ///
+    /// # Errors
+    /// Fails for an administrator; see also [`AccessError`].
+    pub async fn delete_user(&self, name: &str) -> Result<LostRoles, AccessError> {
+        let (outcome, lost) = self.change_roles(AccessCommand::DeleteUser { name: name.to_owned() }).await?;
+        match outcome {
+            DeleteUserOutcome::Forbidden => {
+                Err(AccessError::Rejected(format!("cannot delete admin: {name}")))
+            }
+            DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(lost),
+        }
+    }
+
+    /// Unassigns a role from one user, or else deletes the role. Succeeds if it was not assigned.
+    ///
+    /// # Errors
+    /// Fails if no administrator would remain; see also [`AccessError`].
+    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<LostRoles, AccessError> {
+        let command = AccessCommand::UnassignRole { role: role.to_owned(), user: user.map(str::to_owned) };
+        let (outcome, lost) = self.change_roles(command).await?;
+        match outcome {
+            UnassignRoleOutcome::Forbidden => Err(AccessError::Rejected(
+                "cannot demote the last administrator: promote another user first".into(),
+            )),
+            UnassignRoleOutcome::Done => Ok(lost),
+        }
+    }
+
+    /// Grants a permission to a role, or revokes it.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    pub async fn set_permission(
+        &self,
+        role: &str,
+        permission: Permission,
+        grant: bool,
+    ) -> Result<(), AccessError> {
+        let role = role.to_owned();
+        if !grant {
+            return match self.change_roles(AccessCommand::Revoke { role, permission }).await?.0 {
+                UpdateOutcome::Done | UpdateOutcome::Missing => Ok(()),
+            };
+        }
+        permission.check_grantable()?;
+        // An import can create administrators.
+        // Only those create keys, while `users/*` suffices to get any role.
+        if permission.global_kind() == Some(muster_core::access::ResourceKind::Migration) {
+            return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
+        }
+        match self.change_roles(AccessCommand::Grant { role: role.clone(), permission }).await?.0 {
+            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("role {role} not found!"))),
+            UpdateOutcome::Done => Ok(()),
+        }
+    }
+
     /// Commits `command`, so that roles keep their permissions if all members support that.
-    pub(crate) async fn change_roles<O: CommandOutcome>(
+    async fn change_roles<O: CommandOutcome>(
         &self,
         command: AccessCommand,
     ) -> Result<(O, LostRoles), AccessError> {

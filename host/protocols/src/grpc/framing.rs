@@ -23,10 +23,6 @@ use tonic::{Code, Status};
 
 /// Length of the message prefix: a compression flag and a length.
 const PREFIX_LEN: usize = 5;
-/// Maximum payload of an HTTP/2 frame that every client accepts. Source: RFC 9113, section 4.2.
-///
-/// A message that fits is sent as one frame, because Hyperf and Nacos's nginx module cannot join frames.
-pub(super) const MAX_FRAME_BYTES: usize = 16 << 10;
 /// Maximum encoded size of the metadata of a payload (type, headers and client address), in bytes.
 const MAX_METADATA_BYTES: usize = 64 << 10;
 /// Field number of the metadata in a payload.

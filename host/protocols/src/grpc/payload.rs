@@ -8,6 +8,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
 
+/// Maximum payload of an HTTP/2 frame that every client accepts. Source: RFC 9113, section 4.2.
+///
+/// A message that fits is sent as one frame, because Hyperf and Nacos's nginx module cannot join frames.
+pub(super) const MAX_FRAME_BYTES: usize = 16 << 10;
+
 /// `Payload` of the protocol.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {

@@ -1,7 +1,6 @@
 //! Encoded responses to unary requests.
 
-use super::framing::MAX_FRAME_BYTES;
-use super::payload::{Payload, encode_prefix};
+use super::payload::{MAX_FRAME_BYTES, Payload, encode_prefix};
 use bytes::Bytes;
 
 /// An encoded response. A large part of it may be shared with other responses.

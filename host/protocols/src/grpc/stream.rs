@@ -4,10 +4,10 @@ use super::GrpcServer;
 use super::connection::{
     ClientInfo, Connection, ConnectionSource, MAX_LABELS, OutgoingMessage, QueuedMessage, truncate_label,
 };
-use super::framing::{self, MAX_FRAME_BYTES, MessageReader};
+use super::framing::{self, MessageReader};
 use super::messages::{Ack, ConnectionSetup};
 use super::metered::MeteredBody;
-use super::payload::Payload;
+use super::payload::{MAX_FRAME_BYTES, Payload};
 use crate::budget::BufferReservation;
 use crate::http::parse_address;
 use bytes::Bytes;
