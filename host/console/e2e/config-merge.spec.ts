@@ -34,7 +34,6 @@ test('changes to separate lines conflict if they move or repeat a key', () => {
   const moved = merge(base, 'payment:\n  provider: alpha\n', `${base}  enabled: false\n`, 'yaml');
   const repeated = merge('a=1\nb=1\n', 'a=1\nb=1\nt=5\n', 't=30\na=1\nb=1\n', 'properties');
   expect([moved, repeated].map(hasConflictMarkers)).toEqual([true, true]);
-  expect(merge('l:\n- a\n- b\n', 'l:\n- A\n- b\n', 'l:\n- a\n- B\n', 'yaml')).toBe('l:\n- A\n- B\n');
 });
 
 test('an insertion that touches a removal conflicts in every format', () => {
@@ -61,26 +60,74 @@ test('a line never moves to another parent, even if the edits are apart', () => 
     const base = file('old-shop', 'open');
     const draft = file('old-shop', 'closed');
     expect(hasConflictMarkers(merge(base, draft, file('search', 'open'))), block).toBe(true);
+    if (block.startsWith('-')) continue;
     expect(merge(base, draft, file('search', 'new') + base)).toBe(file('search', 'new') + draft);
   }
 });
 
-test('an edit never moves to another list item that opens with the same line', () => {
-  for (const item of [
-    '  {\n    "id": "NAME",\n    "on": VALUE\n  },\n',
-    '<s>\n  <on>VALUE</on>\n  <id>NAME</id>\n</s>\n',
-    '[[s]]\nid = "NAME"\non = VALUE\n',
-    '[[s]]\nid = "NAME"\n[s.options]\non = VALUE\n',
-    '- kind: route\n  id: NAME\n  on: VALUE\n',
-  ]) {
-    const file = (names: string, off = ''): string =>
-      [...names].map((name) => item.replace('NAME', name).replace('VALUE', `${!off.includes(name)}`)).join('');
-    for (const order of ['acb', 'bac', 'bca', 'cab', 'cba']) {
-      const merged = merge(file('abc'), file('abc', 'b'), file(order));
-      expect(hasConflictMarkers(merged) || merged === file(order, 'b'), merged).toBe(true);
+const JSON_FILE = '{\n  "first": FIRST,\n  "r": [\nITEMS\n  ],\n  "last": LAST\n}\n';
+const YAML_FILE = 'app:\n  first: FIRST\n  r:\nITEMS\n  last: LAST\n';
+const TOML_FILE = 'first = FIRST\nITEMS\n[other]\nlast = LAST\n';
+const XML_FILE = '<r>\n  <first>FIRST</first>\nITEMS\n  <last>LAST</last>\n</r>\n';
+
+for (const [type, name, frame, item] of [
+  ['properties', 'indices', 'first=FIRST\nITEMS\nlast=LAST\n', 'r[AT].id=ID\nr[AT].on=ON'],
+  ['properties', 'numbers', 'first=FIRST\nITEMS\nlast=LAST\n', 'r.AT.id=ID\nr.AT.on=ON'],
+  ['yaml', 'dashes', YAML_FILE, '  - kind: route\n    id: ID\n    on: ON'],
+  ['yaml', 'indices', YAML_FILE, '    s[AT].id: ID\n    s[AT].on: ON'],
+  ['yaml', 'nested indices', YAML_FILE, '    "[AT]":\n      id: ID\n      on: ON'],
+  ['json', 'objects', JSON_FILE, '    {\n      "id": "ID",\n      "on": ON\n    }'],
+  ['xml', 'elements', XML_FILE, '  <s>\n    <id>ID</id>\n    <on>ON</on>\n  </s>'],
+  ['toml', 'tables', TOML_FILE, '[[s]]\nid = "ID"\n[s.options]\non = ON'],
+  ['toml', 'arrays', TOML_FILE.replace('ITEMS', 'r = [\nITEMS\n]'), '["ID",\nON],'],
+] as const)
+  test(`a merge takes a ${type} list of ${name} whole, and the keys around it one by one`, () => {
+    const random = seeded(Number(process.env.CONSOLE_SEED ?? 1));
+    type Item = { id: string; on: number };
+    const print = (items: Item[]): string =>
+      items
+        .map(({ id, on }, at) => item.replaceAll('AT', `${at}`).replace('ID', id).replace('ON', `${on}`))
+        .join(type === 'json' ? ',\n' : '\n');
+    const file = (first: number, list: string, last: number): string =>
+      frame.replace('FIRST', `${first}`).replace('LAST', `${last}`).replace('ITEMS', list);
+    function change(items: Item[]): Item[] {
+      const changed: Item[] = [];
+      for (const one of items) {
+        const other = { ...one, id: `${one.id}2` };
+        const successors = [[], [other], [one, other], [{ ...one, on: 1 - one.on }]][random(8)] ?? [one];
+        changed.splice(random(4) ? changed.length : 0, 0, ...successors);
+      }
+      return changed.length > 0 ? changed : items;
     }
-    expect(merge(file('abc'), file('abc', 'b'), file('abc', 'c'))).toBe(file('abc', 'bc'));
-  }
+    const failures: string[] = [];
+    for (let round = 0; round < 150; round++) {
+      const items = [...'abc'.slice(random(3))].map((id) => ({ id, on: random(2) }));
+      const [base, ours, theirs] = [print(items), print(change(items)), print(change(items))];
+      // A conflict about another key must not hide that of the list.
+      const first = random(3) ? 0 : 2;
+      const readAs = round % 2 ? type : 'text';
+      const merged = merge(file(0, base, 0), file(1, ours, 0), file(first, theirs, 1), readAs);
+      const isContested = new Set([base, ours, theirs]).size === 3;
+      const offers = (side: string, list: string): boolean =>
+        list === base || merged.replace(/<{7} draft\n(.*?)={7}\n(.*?)>{7} published\n/gs, side).includes(list);
+      const isRight = hasConflictMarkers(merged)
+        ? offers('$1', ours) && offers('$2', theirs) && (first > 0 || ours !== base || theirs !== base)
+        : !isContested && merged === file(1, ours === base ? theirs : ours, 1);
+      if (!isRight) failures.push([readAs, base, ours, theirs, merged].join('\n~~~\n'));
+    }
+    expect(failures[0]).toBeUndefined();
+    const [on, off] = [print([{ id: 'a', on: 1 }]), print([{ id: 'a', on: 0 }])];
+    for (const readAs of [type, 'text'] as const)
+      expect(merge(file(0, on, 0), file(0, off, 0), file(1, on, 1), readAs)).toBe(file(1, off, 1));
+  });
+
+test('documents merge by profile, and are a list without one', () => {
+  const file = (key: string, names: string, off = ''): string =>
+    [...names].map((name) => `${key}: ${name}\non: ${!off.includes(name)}\n`).join('---\n');
+  const profiles = (off: string): string => file('spring.profiles', 'ab', off);
+  expect(merge(profiles(''), profiles('a'), profiles('b'), 'yaml')).toBe(profiles('ab'));
+  for (const type of ['yaml', 'text'] as const)
+    expect(hasConflictMarkers(merge(file('id', 'ab'), file('id', 'ab', 'a'), file('id', 'zb'), type))).toBe(true);
 });
 
 test('an edit of a removed block conflicts although the block before it ends alike', () => {

@@ -1,8 +1,8 @@
 // Line-based comparison and three-way merge.
 import { diff } from '@codemirror/merge';
 import type { ConfigType } from '../model';
-import { keyChanges } from './keys';
 import { endingOf, withEnding } from './lines';
+import { valuesOf } from './values';
 
 /** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
 export const DIFF_LIMITS = { scanLimit: 20_000, timeout: 200 };
@@ -79,77 +79,33 @@ export function hasConflictMarkers(content: string): boolean {
   return content.includes(MARKERS[0]) || content.includes(MARKERS[2]);
 }
 
-/**
- * Returns whether `merged` differs from `other` only in keys that `side` has edited, and without overruling `other`.
- * A list that both have edited may combine their items.
- */
-function addsOnlyEditsOf(type: ConfigType, original: string, side: string, other: string, merged: string): boolean {
-  const intended = new Map(keyChanges(type, original, side).map((change) => [change.key, change]));
-  return keyChanges(type, other, merged).every(({ key, before, after }) => {
-    const edit = intended.get(key);
-    const isEditedByBoth = edit?.before !== before;
-    const isTakenAsEdited = edit?.after === after;
-    return !!edit && (isEditedByBoth ? !isTakenAsEdited : isTakenAsEdited);
+/** Returns whether `merged` has each value from `winner` if that has changed it, and otherwise from `other`. */
+function mergesValues(type: ConfigType, original: string, winner: string, other: string, merged: string): boolean {
+  const versions = valuesOf(type, [original, winner, other, merged]);
+  return [...new Set(versions.flatMap((values) => [...values.keys()]))].every((key) => {
+    const [before, preferred, fallback, result] = versions.map((values) => values.get(key));
+    return result === (preferred === before ? fallback : preferred);
   });
 }
 
-/** Returns how deeply a line is nested. A list may be as indented as its key. */
-function depthOf(line: string): number {
-  // A `[section]` is above `[section.part]`, and both are above all other lines.
-  if (line.startsWith('[')) return -1 / line.split('.').length;
-  return line.search(/\S/) + Number(line.trimStart().startsWith('- '));
-}
-
-/** A line with the lines under it. */
-interface Block {
-  /** Equal for equal lines under equal parents. */
-  place: number;
-  depth: number;
-  descendants: number[];
-}
+/** Returns the lines that stand for a conflict. */
+type Resolve = (draft: string[], published: string[]) => string[];
 
 /**
- * Returns whether each line of `merged` stands under the same lines as in one of the `sides`. Needs no parser.
- * A repeated line, such as the `{` of list items, identifies nothing, so its whole block must come from one side.
+ * Combines two sets of changes. Where they overlap and differ, both stand between conflict markers.
+ * The merge by line counts only if it equals the merge by value, whichever side wins the conflicts.
  */
-function keepsParents(merged: string, sides: string[]): boolean {
-  const places = new Map<string, number>();
-  const repeated = new Set<number>();
-  function blocksOf(content: string): Block[] {
-    const seen = new Set<number>();
-    const parents: Block[] = [];
-    const lines = split(content).filter((line) => /^\s*[^\s#]/.test(line));
-    return lines.map((line) => {
-      const depth = depthOf(line);
-      parents.length = parents.findLastIndex((parent) => parent.depth < depth) + 1;
-      const path = `${parents.at(-1)?.place} ${line}`;
-      const place = places.get(path) ?? places.size;
-      places.set(path, place);
-      if (seen.has(place)) repeated.add(place);
-      seen.add(place);
-      for (const parent of parents) parent.descendants.push(place);
-      const block: Block = { place, depth, descendants: [] };
-      parents.push(block);
-      return block;
-    });
-  }
-  const before = sides.flatMap(blocksOf);
-  const after = blocksOf(merged);
-  const identify = ({ place, descendants }: Block): string => `${place} ${repeated.has(place) ? descendants : ''}`;
-  const known = new Set(before.map(identify));
-  return after.every((block) => known.has(identify(block)));
-}
-
-/** Combines two sets of changes. Where they overlap and differ, both stand between conflict markers. */
 export function merge(original: string, draft: string, published: string, type: ConfigType = 'text'): string {
-  const merged = mergeLines(original, draft, published, false);
-  if (hasConflictMarkers(merged)) return merged;
-  // Separate lines can conflict too: one side removes a parent while the other adds a child, or both add one key.
+  const base = split(original);
+  const ours = slideDown(base, edits(base, split(draft)));
+  const theirs = slideDown(base, edits(base, split(published)));
+  const draftWins = mergeLines(base, ours, theirs, false, (left) => left);
+  const publishedWins = mergeLines(base, ours, theirs, false, (_, right) => right);
   const keepsMeaning =
-    keepsParents(merged, [draft, published]) &&
-    addsOnlyEditsOf(type, original, draft, published, merged) &&
-    addsOnlyEditsOf(type, original, published, draft, merged);
-  return keepsMeaning ? merged : mergeLines(original, draft, published, true);
+    mergesValues(type, original, draft, published, draftWins) &&
+    mergesValues(type, original, published, draft, publishedWins);
+  const mark: Resolve = (left, right) => [MARKERS[0], ...left, MARKERS[1], ...right, MARKERS[2]];
+  return withEnding(endingOf(published), mergeLines(base, ours, theirs, !keepsMeaning, mark));
 }
 
 /** Returns whether one edit inserts lines just where the other removes some, to which the new lines may belong. */
@@ -158,10 +114,7 @@ function insertsAtRemoval(first: Edit, second: Edit): boolean {
   return first.to === second.from && growth(first) * growth(second) < 0;
 }
 
-function mergeLines(original: string, draft: string, published: string, asOneRegion: boolean): string {
-  const base = split(original);
-  const ours = slideDown(base, edits(base, split(draft)));
-  const theirs = slideDown(base, edits(base, split(published)));
+function mergeLines(base: string[], ours: Edit[], theirs: Edit[], asOneRegion: boolean, resolve: Resolve): string {
   const regions: { from: number; to: number; members: Edit[] }[] = [];
   for (const edit of [...ours, ...theirs].sort((a, b) => a.from - b.from)) {
     const last = regions.at(-1);
@@ -182,7 +135,7 @@ function mergeLines(original: string, draft: string, published: string, asOneReg
     const [left, right] = [apply(base, from, to, mine), apply(base, from, to, other)];
     if (mine.length === 0) return { from, to, lines: right };
     if (other.length === 0 || left.join('\n') === right.join('\n')) return { from, to, lines: left };
-    return { from, to, lines: [MARKERS[0], ...left, MARKERS[1], ...right, MARKERS[2]] };
+    return { from, to, lines: resolve(left, right) };
   });
-  return withEnding(endingOf(published), apply(base, 0, base.length, resolved).join('\n'));
+  return apply(base, 0, base.length, resolved).join('\n');
 }
