@@ -158,6 +158,26 @@ fn a_link_restarts_while_a_namespace_is_unreadable() {
 }
 
 #[test]
+fn a_restarted_link_does_not_take_unreadable_instances_for_missing() {
+    const BEAT: &str = "/client/ns/instance?namespaceId=public&groupName=DEFAULT_GROUP&serviceName=web";
+    let (nacos, node) = (start_node(), start_node());
+    let _provider = provider(&node, "web", 1);
+    exits(&nacos, 0, "instance register db 127.0.0.1:3");
+    let servers = [server_of(&nacos)];
+    stop(link(&node, &servers, "caught up"));
+    exits(&node, 0, "instance register queue 127.0.0.1:4");
+    let earlier_beats = servers[0].requests(BEAT);
+    for service in ["web", "db"] {
+        servers[0].respond(&format!("/v3/admin/ns/service?serviceName={service}"), 500, "broken");
+    }
+
+    let second = link(&node, &servers, "incomplete");
+    let log = second.log.text();
+    assert!(log.contains("there too: 127.0.0.1:4 of") && !log.contains("127.0.0.1:3 of"), "{log}");
+    eventually(DEADLINE, || ensure(servers[0].requests(BEAT) > earlier_beats, || second.log.text()));
+}
+
+#[test]
 fn an_unreadable_service_stops_an_import_but_not_a_one_way_link() {
     const BROKEN: &str = "/v3/admin/ns/service?serviceName=db";
     let (nacos, node) = (start_node(), start_node());

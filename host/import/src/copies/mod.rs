@@ -99,6 +99,20 @@ async fn probe(source: &Server, selection: &Selection) -> Result<bool, crate::so
     }
 }
 
+/// Returns the instances that Nacos has in a service, or `None` if it is unreadable.
+async fn remote_instances(
+    source: &Server,
+    remote: &SourceServices,
+    name: &ServiceName,
+) -> Option<Vec<Instance>> {
+    match remote.0.get(name) {
+        Some((_, instances)) => Some(instances.clone()),
+        // The plan may have skipped it.
+        None if source.has_naming() => source.instances(name).await.ok(),
+        None => Some(Vec::new()),
+    }
+}
+
 /// Adds to the plan what a two-way link writes to Nacos, now or once the providers of `remote` have moved.
 pub(super) async fn plan(
     (server, source): (&NodeClient, &Server),
@@ -116,12 +130,19 @@ pub(super) async fn plan(
     let local: Vec<_> =
         services.flat_map(|service| originals(service).1).filter(|(_, departed)| !departed).collect();
     let name = |instance: &Instance| describe(&instance.service, &(instance.ip.clone(), instance.port));
-    let is_remote = |instance: &Instance| {
-        let mut listed = remote.0.get(&instance.service).into_iter().flat_map(|(_, instances)| instances);
-        listed.any(|one| one.ip == instance.ip && one.port == instance.port)
-    };
-    for (instance, _) in local.iter().filter(|(instance, _)| instance.ephemeral || !is_remote(instance)) {
-        report.note(if instance.ephemeral { "copied-to-source" } else { "persistent-here" }, name(instance));
+    for group in local.chunk_by(|(left, _), (right, _)| left.service == right.service) {
+        let listed = match group.iter().find(|(instance, _)| !instance.ephemeral) {
+            Some((instance, _)) => remote_instances(source, remote, &instance.service).await,
+            None => None,
+        };
+        for (instance, _) in group {
+            let is_same = |one: &Instance| one.ip == instance.ip && one.port == instance.port;
+            if instance.ephemeral {
+                report.note("copied-to-source", name(instance));
+            } else if listed.as_ref().is_some_and(|listed| !listed.iter().any(is_same)) {
+                report.note("persistent-here", name(instance));
+            }
+        }
     }
     let all = local
         .iter()
@@ -267,6 +288,11 @@ impl Copies {
             .slots()
             .filter(|(.., slot)| matches!(slot.presence(), Presence::Registered(_) | Presence::Unknown));
         kept.filter_map(move |(name, address, slot)| Some((name, address, slot.due_beat(now)?)))
+    }
+
+    /// See [`Slot::blind_beat`].
+    pub(super) fn blind_beat(&self, service: &ServiceName, address: &Address) -> Option<Instance> {
+        self.services.get(service)?.slots.get(address)?.blind_beat()
     }
 
     /// Returns whether Muster has an ephemeral instance at the address of `instance`.

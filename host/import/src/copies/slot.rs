@@ -280,6 +280,13 @@ impl Slot {
         self.listed.copy.as_ref().filter(|copy| copy.healthy && now >= self.renew_at).cloned()
     }
 
+    /// Returns the instance to send a heartbeat for after a failed inspection, since an earlier link may have
+    /// copied it. A heartbeat writes no values, but keeps whatever is there, so the provider must be serving.
+    pub(super) fn blind_beat(&self) -> Option<Instance> {
+        let Presence::Registered(provider) = &self.presence else { return None };
+        (self.is_missing() && provider.healthy && !is_drained(provider)).then(|| provider.clone())
+    }
+
     /// Returns the write that an inspection calls for.
     pub(super) fn decide(&mut self, owner: &str, inspection: Inspection) -> Option<Write> {
         let Inspection { started: now, listed, publishers, finished } = inspection;
@@ -546,6 +553,16 @@ mod tests {
                 slot(presence, listing(copy(true))).need(OWNER, Millis(0)),
                 Some(Need::Beat(copy(true)))
             );
+        }
+    }
+
+    #[test]
+    fn blind_beat_is_only_for_a_serving_provider_that_nacos_has_not_listed() {
+        assert_eq!(slot(registered(true, 2.0), Listed::default()).blind_beat(), Some(real(true)));
+        assert_eq!(slot(registered(true, 2.0), listing(real(true))).blind_beat(), None);
+        let unhealthy = Presence::Registered(real(false));
+        for presence in [registered(false, 2.0), registered(true, 0.0), unhealthy, Presence::Gone] {
+            assert_eq!(slot(presence, Listed::default()).blind_beat(), None);
         }
     }
 

@@ -151,6 +151,7 @@ impl Follower<'_> {
         let started = link.now();
         let listed = self.source.instances(service).await;
         let mut listed = listed.map(|instances| link.copies.borrow().by_address(&instances));
+        let mut unread = Vec::new();
         for address in addresses {
             let read = match &mut listed {
                 Ok(all) => {
@@ -168,10 +169,14 @@ impl Follower<'_> {
                     }
                 }
                 Err(error) => {
-                    link.copies.borrow_mut().record(service, address, Err(error.to_string()), link.now())
+                    link.copies.borrow_mut().record(service, address, Err(error.to_string()), link.now());
+                    unread.extend(link.copies.borrow().blind_beat(service, address));
                 }
             }
         }
+        // Whatever the outcome, the failed inspection stays reported and is repeated.
+        let beat = async |provider: Instance| drop(self.source.beat(&provider).await);
+        stream::iter(unread).for_each_concurrent(CONCURRENCY, beat).await;
     }
 
     async fn write_copy(&self, link: &InstanceLink, service: &ServiceName, address: &Address, write: Write) {
