@@ -87,7 +87,7 @@ pub struct Process {
     guard: Child,
     // The guard waits for EOF on this pipe, which the OS closes when the test process exits.
     _guard_pipe: Option<ChildStdin>,
-    readers: [JoinHandle<()>; 2],
+    readers: Vec<JoinHandle<()>>,
     /// Combined stdout and stderr.
     pub log: ProcessLog,
 }
@@ -117,24 +117,31 @@ impl Process {
     /// If the program cannot be started.
     #[track_caller]
     pub fn start_unread(command: &mut Command, scratch: Option<&Path>) -> Self {
-        let mut child = spawn(command, Stdio::null());
+        let mut child = spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()), Stdio::null());
         drop((child.stdout.take(), child.stderr.take()));
-        let log = ProcessLog::default();
-        let readers = [(), ()].map(|()| log.follow(std::io::empty(), false));
-        Self::guarded(child, readers, log, scratch)
+        Self::guarded(child, Vec::new(), ProcessLog::default(), scratch)
     }
 
     #[track_caller]
     fn start_reading(command: &mut Command, input: Stdio, scratch: Option<&Path>) -> Self {
-        let mut child = spawn(command, input);
         let log = ProcessLog::default();
         let is_muster = Path::new(command.get_program()).file_name().is_some_and(|name| name == "muster");
-        let out = log.follow(child.stdout.take().expect("stdout is piped"), is_muster);
-        let err = log.follow(child.stderr.take().expect("stderr is piped"), is_muster);
-        Self::guarded(child, [out, err], log, scratch)
+        let mut readers = Vec::new();
+        let mut pipe = || {
+            let (reader, writer) = std::io::pipe().expect("a pipe");
+            readers.push(log.follow(reader, is_muster));
+            writer
+        };
+        let stdout = pipe();
+        // One pipe keeps a command's warnings and results in order. An SDK's threads would mix their lines in it.
+        let stderr = if is_muster { stdout.try_clone().expect("a descriptor") } else { pipe() };
+        let child = spawn(command.stdout(stdout).stderr(stderr), input);
+        // The command would keep the pipes open.
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        Self::guarded(child, readers, log, scratch)
     }
 
-    fn guarded(child: Child, readers: [JoinHandle<()>; 2], log: ProcessLog, scratch: Option<&Path>) -> Self {
+    fn guarded(child: Child, readers: Vec<JoinHandle<()>>, log: ProcessLog, scratch: Option<&Path>) -> Self {
         let mut guard = guard(child.id(), scratch);
         let pipe = guard.stdin.take();
         Self { child, guard, _guard_pipe: pipe, readers, log }
@@ -220,7 +227,7 @@ impl Drop for Process {
 #[track_caller]
 fn spawn(command: &mut Command, input: Stdio) -> Child {
     keep_to_loopback(command);
-    let child = command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = command.stdin(input).spawn();
     assert!(child.is_ok(), "{command:?}: {child:?}");
     child.expect("just checked")
 }
