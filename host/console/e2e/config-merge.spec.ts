@@ -300,3 +300,15 @@ for (const format of ['yaml', 'properties'] as const)
     });
     expect(failures.sort((a, b) => a.length - b.length)[0], `the shortest of ${failures.length}`).toBeUndefined();
   });
+
+test('edits conflict if together they repeat a key or break the syntax', () => {
+  for (const [type, base, draft, published] of [
+    ['yaml', 'a: 1\nb: 1\n', 'r:\n  host: 1\na: 1\nb: 1\n', 'a: 1\nb: 1\nr:\n  port: 1\n'],
+    ['json', '{\n"a":1,\n"b":1}', '{\n"r":{"host":1},\n"a":1,\n"b":1}', '{\n"a":1,\n"r":{"port":1},\n"b":1}'],
+    ['yaml', 'a: 1\nb: 1\n', 'r: {}\na: 1\nb: 1\n', 'a: 1\nb: 1\nr:\n  port: 1\n'],
+    ['properties', 'a=1\nb=1\n', 'max-size=1\na=1\nb=1\n', 'a=1\nb=1\nmaxSize=2\n'],
+    ['yaml', 'a:\n  x: 1\nb: 1\n', 'a:\n  x: 1\n  y: 2\nb: 1\n', 'a:\n    x: 1\nb: 1\n'],
+    ['yaml', 'a: &d\n  x: 1\nb: 1\n', 'a: &d\n  x: 1\nb: 1\ne: *d\n', 'a:\n  x: 1\nb: 1\n'],
+  ] as const)
+    expect(hasConflictMarkers(merge(base, draft, published, type)), draft).toBe(true);
+});

@@ -2,6 +2,7 @@
 import { diff } from '@codemirror/merge';
 import type { ConfigType } from '../model';
 import { endingOf, withEnding } from './lines';
+import { outlineOf } from './outline';
 import { valuesOf } from './values';
 
 /** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
@@ -101,7 +102,10 @@ export function merge(original: string, draft: string, published: string, type: 
   const theirs = slideDown(base, edits(base, split(published)));
   const draftWins = mergeLines(base, ours, theirs, false, (left) => left);
   const publishedWins = mergeLines(base, ours, theirs, false, (_, right) => right);
+  const parses = (content: string): boolean => outlineOf(type, content)?.isComplete ?? true;
+  const keepsSyntax = [draftWins, publishedWins].every(parses) || ![draft, published].every(parses);
   const keepsMeaning =
+    keepsSyntax &&
     mergesValues(type, original, draft, published, draftWins) &&
     mergesValues(type, original, published, draft, publishedWins);
   const mark: Resolve = (left, right) => [MARKERS[0], ...left, MARKERS[1], ...right, MARKERS[2]];

@@ -1,6 +1,6 @@
 // Divides texts into the values that a merge takes whole. List items have no identity, so a list is one value.
 import type { ConfigType } from '../model';
-import { bareValue, leaves, type Outline, outlineOf } from './outline';
+import { bareValue, type Outline, outlineOf, type Pair } from './outline';
 import { conditionOf } from './profiles';
 
 /** A piece of text, with the names that lead to it. */
@@ -13,16 +13,21 @@ interface Piece {
 const ITEM = '[]';
 
 function pathOf(key: string): string[] {
-  return (key.match(/\[\]|[^.[\]"'\s]+/g) ?? []).map((name) => (/^\d+$/.test(name) ? ITEM : name));
+  // Spring takes `max-size` and `maxSize` for one name.
+  const relaxed = key.toLowerCase().replace(/\b-|_/g, '');
+  return (relaxed.match(/\[\]|[^.[\]"'\s]+/g) ?? []).map((name) => (/^\d+$/.test(name) ? ITEM : name));
 }
 
 function parsedPieces(outline: Outline): Piece[] {
   return outline.sections.flatMap((section) => {
     const profile = `[${conditionOf(outline, section).alternatives}] `;
-    return leaves(section.pairs).map((pair) => ({
-      path: [profile, ...pathOf(pair.key)],
-      text: `${pair.key}=${bareValue(outline, pair)}`,
-    }));
+    const piecesOf = (pair: Pair): Piece[] => {
+      const path = [profile, ...pathOf(pair.key)];
+      if (!pair.mapping) return [{ path, text: `${pair.key}=${bareValue(outline, pair)}` }];
+      // A parent is a piece too, because both sides can add the same one in different places.
+      return [{ path, text: pair.key }, ...pair.mapping.pairs.flatMap(piecesOf)];
+    };
+    return section.pairs.flatMap(piecesOf);
   });
 }
 
