@@ -25,14 +25,11 @@ impl MariaDb {
         // Servers that share a temporary directory delete each other's tables.
         let temporary = dir.path().join("tmp");
         std::fs::create_dir(&temporary).unwrap();
+        let name = Command::new("id").arg("-un").output().unwrap().stdout;
+        let user = format!("--user={}", String::from_utf8(name).unwrap().trim());
         let installed = Command::new("mariadb-install-db")
             .env("TMPDIR", &temporary)
-            .args([
-                "--no-defaults",
-                "--user=root",
-                "--skip-test-db",
-                "--auth-root-authentication-method=normal",
-            ])
+            .args(["--no-defaults", &user, "--skip-test-db", "--auth-root-authentication-method=normal"])
             .arg(&data)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -42,7 +39,7 @@ impl MariaDb {
         let port = TcpListener::bind((ADDRESS, 0)).unwrap().local_addr().unwrap().port();
         let process = Command::new("mariadbd")
             .env("TMPDIR", &temporary)
-            .args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-log-bin"])
+            .args(["--no-defaults", &user, "--bind-address=127.0.0.1", "--skip-log-bin"])
             .arg(&data)
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", socket(dir.path())))
