@@ -71,7 +71,8 @@ fn wait_for_status(node: &Node, text: &str, is_listed: bool) {
 
 #[test]
 fn the_next_server_takes_over_from_one_that_answers_with_errors() {
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [(); 3].map(|()| server_of(&nacos));
     let first = link(&node, &servers, "caught up");
     for (position, status, service) in [(0, 500, "web"), (1, 404, "cart")] {
@@ -93,7 +94,8 @@ fn an_unreadable_service_freezes_only_itself_even_after_a_restart() {
     const BROKEN: [&str; 2] =
         ["/v3/admin/ns/service?serviceName=cart", "/v3/admin/ns/service?serviceName=db"];
     const FINDING: &str = "unreadable in Nacos: service public/DEFAULT_GROUP/cart and 1 more";
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [server_of(&nacos)];
     let leaving = provider(&nacos, "web", 1);
     let _frozen = provider(&nacos, "cart", 2);
@@ -118,7 +120,8 @@ fn an_unreadable_service_freezes_only_itself_even_after_a_restart() {
 
 #[test]
 fn an_unreadable_namespace_freezes_only_itself() {
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [server_of(&nacos)];
     nacos.post("/nacos/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev").data();
     exits(&nacos, 0, "instance register db 127.0.0.1:3 -n dev");
@@ -135,7 +138,8 @@ fn an_unreadable_namespace_freezes_only_itself() {
 #[test]
 fn a_link_restarts_while_a_namespace_is_unreadable() {
     const BROKEN: &str = "/v3/admin/ns/service/list?namespaceId=public";
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [server_of(&nacos)];
     nacos.post("/nacos/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev").data();
     let _frozen = provider(&nacos, "cart", 2);
@@ -160,7 +164,8 @@ fn a_link_restarts_while_a_namespace_is_unreadable() {
 #[test]
 fn a_restarted_link_does_not_take_unreadable_instances_for_missing() {
     const BEAT: &str = "/client/ns/instance?namespaceId=public&groupName=DEFAULT_GROUP&serviceName=web";
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let _provider = provider(&node, "web", 1);
     exits(&nacos, 0, "instance register db 127.0.0.1:3");
     let servers = [server_of(&nacos)];
@@ -180,7 +185,8 @@ fn a_restarted_link_does_not_take_unreadable_instances_for_missing() {
 #[test]
 fn an_unreadable_service_stops_an_import_but_not_a_one_way_link() {
     const BROKEN: &str = "/v3/admin/ns/service?serviceName=db";
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [server_of(&nacos)];
     let _provider = provider(&nacos, "web", 1);
     exits(&nacos, 0, "instance register db 127.0.0.1:3");
@@ -201,7 +207,8 @@ fn an_unreadable_service_stops_an_import_but_not_a_one_way_link() {
 fn changes_that_the_link_never_copies_are_named() {
     const NAMESPACE: &str = "/nacos/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev";
     const REMOVED: &str = "namespace dev was removed in Nacos, but not on Muster";
-    let (nacos, node) = (start_node(), start_node());
+    let nacos = start_node();
+    let node = start_node();
     let servers = [server_of(&nacos)];
     nacos.post(NAMESPACE).data();
     exits(&nacos, 0, "instance register db 127.0.0.1:3");
