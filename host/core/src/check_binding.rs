@@ -6,6 +6,7 @@ use crate::scope::{Names, Scope};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::validate::{self, InvalidParam};
 use crate::wildcard::WildcardPattern;
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 pub const MAX_CHECK_BINDINGS: usize = 256;
 /// The name that matches everything.
 pub const ANY: &str = "*";
-/// The stamp of all bindings that may empty a service.
+/// Stands for the revision in the failures of a binding that may empty a service.
 pub(crate) const ALLOW_EMPTY_STAMP: &str = "allow-empty";
 /// Maximum number of metadata keys that a binding selects by.
 const MAX_CONDITIONS: usize = 8;
@@ -207,6 +208,12 @@ pub struct BoundCheck {
     pub port_key: Option<String>,
     /// Whether failures hide ephemeral instances even if none passes.
     pub allow_empty: bool,
+    /// Whether a newcomer gets no calls until its first pass.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub readiness: bool,
+    /// The protection threshold, 0 to 1, of those of its services whose own is not above 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protect_threshold: Option<f32>,
 }
 
 impl BoundCheck {
@@ -248,8 +255,8 @@ pub struct CheckBinding {
     conditions: Vec<(String, WildcardPattern)>,
     /// Shared by all its services, since a script may be large.
     pub(crate) checker: Option<Arc<CheckerSettings>>,
-    /// Identifies this revision in stored verdicts.
-    pub(crate) stamp: String,
+    /// Identifies the binding and its revision in verdicts.
+    pub(crate) revision: ArcStr,
 }
 
 impl CheckBinding {
@@ -257,16 +264,11 @@ impl CheckBinding {
         let StoredBinding { scope, check, revision, .. } = &stored;
         let conditions =
             scope.metadata.iter().map(|(key, value)| (key.clone(), WildcardPattern::wildcard(value)));
-        let is_guarded = check.as_ref().is_some_and(|check| !check.allow_empty);
         Self {
             clusters: scope.clusters(),
             conditions: conditions.collect(),
             checker: check.as_ref().map(|check| Arc::new(check.settings.checker.clone())),
-            stamp: if is_guarded {
-                format!("{:x}.{revision}", hash(scope.id().as_bytes()))
-            } else {
-                ALLOW_EMPTY_STAMP.into()
-            },
+            revision: format!("{:x}.{revision}", hash(scope.id().as_bytes())).into(),
             stored,
         }
     }

@@ -21,6 +21,11 @@ pub const FALL: Key = ("muster.check.fall", 1..=1_000);
 /// All keys.
 pub const KEYS: [Key; 4] = [INTERVAL, TIMEOUT, RISE, FALL];
 
+/// The default interval of a binding with `--readiness`, in milliseconds.
+pub const READINESS_INTERVAL: u32 = 5_000;
+/// Its default timeout, in milliseconds.
+pub const READINESS_TIMEOUT: u32 = 3_000;
+
 /// A value outside its range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("metadata {key}: must be a whole number from {} to {}", .range.start(), .range.end())]
@@ -51,6 +56,12 @@ pub fn to_metadata(values: [Option<u32>; 4]) -> Metadata {
 /// Returns the values of [`KEYS`] that `metadata` sets.
 pub fn values(metadata: &Metadata) -> [Option<u32>; 4] {
     KEYS.map(|key| read(metadata, &key))
+}
+
+/// Returns `metadata` with the defaults of `--readiness` for the values that it does not set.
+pub(crate) fn with_readiness_defaults(metadata: &Metadata) -> Metadata {
+    let defaults = to_metadata([Some(READINESS_INTERVAL), Some(READINESS_TIMEOUT), None, None]);
+    defaults.iter().chain(metadata.iter()).collect()
 }
 
 /// Returns the interval that `metadata` sets.

@@ -1,5 +1,6 @@
 //! Service instances and the metadata keys that Nacos reserves.
 
+use crate::check_state::{CheckRecord, CheckState, Presence, Revisions};
 use crate::facts;
 use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
@@ -54,6 +55,9 @@ pub struct Instance {
     /// Client-chosen or generated id; `None` means the `simple` format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<ArcStr>,
+    /// The results of its health check. The naming state sets them, and ignores those of a new registration.
+    #[serde(default, skip_serializing_if = "CheckRecord::has_nothing_stored")]
+    pub check: CheckRecord,
 }
 
 impl Instance {
@@ -69,6 +73,7 @@ impl Instance {
             ephemeral: true,
             metadata: Metadata::new(),
             id: None,
+            check: CheckRecord::default(),
         }
     }
 
@@ -85,6 +90,37 @@ impl Instance {
     /// Returns the key that identifies and orders instances within a service.
     pub(crate) fn sort_key(&self) -> InstanceSortKey<'_> {
         (&self.ip, self.port, &self.cluster)
+    }
+
+    /// Returns whether it differs from `other` at most in its check record.
+    pub(crate) fn has_same_values(&self, other: &Self) -> bool {
+        if self.check == other.check {
+            self == other
+        } else {
+            *self == Self { check: self.check.clone(), ..other.clone() }
+        }
+    }
+
+    /// Returns the state of a listed instance's check, or `None` if nothing probes it.
+    /// While a member runs the previous release, only the failures of ephemeral instances are known.
+    pub fn check_state(&self) -> Option<CheckState> {
+        if self.check.local.has_failed {
+            return Some(CheckState::Failing);
+        }
+        self.check.revision()?;
+        Some(if self.has_rejected_role() || (!self.ephemeral && !self.healthy) {
+            CheckState::Failing
+        } else if self.check.has_fresh_pass() {
+            CheckState::Passing
+        } else {
+            CheckState::Pending
+        })
+    }
+
+    /// Returns whether it is a newcomer under `--readiness` that has neither failed nor been listed for lack
+    /// of verdicts. It says nothing about the health of its service yet.
+    pub fn is_starting(&self) -> bool {
+        self.healthy && self.check.awaits_readiness() && !self.check.is_unverified
     }
 
     /// Returns whether it is unhealthy because of its role, which the protection threshold never overrides.
@@ -179,9 +215,9 @@ pub struct Overlay {
 pub const KEY_CHECKED: &str = "muster.checked";
 /// Value of [`KEY_CHECKED`] while the check fails.
 pub const CHECK_FAILED: &str = "failed";
-/// Overlay key that names the binding which found the failure.
+/// Overlay key for the [`Revisions`] of a failure that may hide the instance.
 pub(crate) const KEY_FAILED_BINDING: &str = "muster.checked.failed";
-/// Overlay key that names a binding whose check the instance passes.
+/// Overlay key for a revision that the instance passes, as the previous release stores it.
 pub(crate) const KEY_PASSED_BINDING: &str = "muster.checked.passed";
 /// The overlay keys that clients do not see.
 pub(crate) const VERDICT_KEYS: [&str; 3] = [KEY_CHECKED, KEY_FAILED_BINDING, KEY_PASSED_BINDING];
@@ -196,11 +232,31 @@ impl Overlay {
         self.metadata.get(KEY_CHECKED).is_some_and(|found| found == CHECK_FAILED)
     }
 
+    /// Returns the record of an ephemeral instance with the committed verdicts.
+    fn check_record(&self, instance: &Instance) -> CheckRecord {
+        let revisions = |key| self.metadata.get(key).map(Revisions::parse).unwrap_or_default();
+        instance.check.with(|details| {
+            if self.is_failed() {
+                details.failed = revisions(KEY_FAILED_BINDING);
+                details.local.has_failed = true;
+                // A saved list has the health that this failure caused.
+                details.local.is_reported_down =
+                    !instance.healthy && details.local.presence != Presence::Saved;
+            }
+            if details.passed.is_empty() && details.newcomer.is_none() {
+                details.passed = revisions(KEY_PASSED_BINDING);
+            }
+        })
+    }
+
     /// Returns `instance` with the overlay applied. Facts that a client or an operator set are left out.
     pub fn apply(&self, instance: &Instance) -> Instance {
         let mut merged = instance.clone();
         // A persistent instance has its own health, and may have replaced an ephemeral one that failed.
-        merged.healthy &= !(instance.ephemeral && self.is_failed());
+        if instance.ephemeral {
+            merged.healthy &= !self.is_failed();
+            merged.check = self.check_record(instance);
+        }
         merged.enabled = self.enabled.unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
         if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {

@@ -1,6 +1,6 @@
 //! Health checks that the settings define, and which check applies to a service cluster.
 
-use crate::check_binding::CheckBinding;
+use crate::check_binding::{BoundCheck, CheckBinding};
 use crate::facts::FactSelection;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -64,6 +64,11 @@ impl SelectedCheck {
     /// Returns whether it can apply to this instance of its service cluster.
     pub(crate) fn selects(&self, instance: &Instance) -> bool {
         self.binding.as_ref().is_none_or(|binding| binding.selects(instance))
+    }
+
+    /// Returns the options of its binding, if it has one.
+    pub fn bound(&self) -> Option<&BoundCheck> {
+        self.binding.as_ref()?.stored.check.as_ref()
     }
 
     /// Returns the port at which it probes `instance`.

@@ -10,6 +10,10 @@ pub const KEY_KEEP: &str = "muster.keep";
 /// Metadata key of a service cluster: whether its check probes instances that are registered in a batch.
 pub const KEY_BATCHES: &str = "muster.check.batches";
 
+/// Metadata key of a service cluster. With the value `true`, its check omits and spares failing instances
+/// as a binding does.
+pub const KEY_HIDE_FAILING: &str = "muster.check.hide-failing";
+
 /// Stored service metadata. Its presence enables the selector and the protection threshold (Nacos
 /// `ServiceUtil`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -112,6 +116,18 @@ impl ClusterSettings {
     #[must_use]
     pub fn with_port(self, port: Option<u16>) -> Self {
         Self { check_port: port.unwrap_or(self.check_port), use_instance_port: port.is_none(), ..self }
+    }
+
+    /// Returns whether [`KEY_HIDE_FAILING`] is set.
+    pub fn hides_failing(&self) -> bool {
+        self.metadata.get(KEY_HIDE_FAILING) == Some("true")
+    }
+
+    /// Sets or removes [`KEY_HIDE_FAILING`].
+    #[must_use]
+    pub fn with_hide_failing(self, hides: bool) -> Self {
+        let others = self.metadata.iter().filter(|(key, _)| *key != KEY_HIDE_FAILING);
+        Self { metadata: others.chain(hides.then_some((KEY_HIDE_FAILING, "true"))).collect(), ..self }
     }
 
     /// Returns the value of [`KEY_BATCHES`].

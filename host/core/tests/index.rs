@@ -165,8 +165,12 @@ impl TestNode {
                 self.commit(&Command::DeregisterInstance { service: key(service), address });
             }
             Op::SetHealth { service, port, healthy } => {
-                let transition =
-                    HealthTransition { service: key(service), address: format!("{IP}:{port}"), healthy };
+                let transition = HealthTransition {
+                    service: key(service),
+                    address: format!("{IP}:{port}"),
+                    healthy,
+                    failed: Default::default(),
+                };
                 self.commit(&Command::SetHealth { transitions: vec![transition] });
             }
             Op::SetOverlay { service, port, enabled, present } => {

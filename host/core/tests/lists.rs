@@ -64,6 +64,7 @@ proptest! {
                     prop_assert!(in_clusters && query.healthy_only && !instance.healthy);
                     prop_assert!(instance.enabled || !query.enabled_only);
                 }
+                Some(ExclusionStep::HeldBack | ExclusionStep::Failing) => prop_assert!(false, "it has no check"),
                 None => prop_assert!(in_clusters && (instance.enabled || !query.enabled_only)),
             }
         }

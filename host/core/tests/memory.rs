@@ -130,9 +130,10 @@ impl Survivor {
 
     fn receive_all(&mut self) {
         for (key, instance) in Self::registrations(1) {
-            let version = Version { stamp: 1, node: Self::PEER };
+            let version = Version::new(1, Self::PEER);
             let state = PublicationState::Live(vec![Arc::new(instance)]);
-            let records = vec![PublicationRecord { key, version, state, disconnected: false }];
+            let records =
+                vec![PublicationRecord { key, version, state, disconnected: false, retained_for: None }];
             self.naming.receive(self.now, Self::PEER, DistroMessage::Sync { seq: 1, records });
         }
     }

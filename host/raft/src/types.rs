@@ -100,6 +100,7 @@ fn has_floats(command: &Command) -> bool {
             | Command::UpdateService { .. }
             | Command::SetOverlay { .. }
             | Command::PatchOverlay { .. }
+            | Command::BindCheck { .. }
     )
 }
 
@@ -118,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["AccessKeepingRoles"];
+const NEWEST_COMMANDS: &[&str] = &["AccessKeepingRoles", "RecordChecks"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be

@@ -72,7 +72,9 @@ fn command(seed: u64, writer: usize, number: u64) -> Command {
         5..7 => Command::DeregisterInstance { service, address },
         7..9 => {
             let healthy = random.below(2) == 0;
-            Command::SetHealth { transitions: vec![HealthTransition { service, address, healthy }] }
+            Command::SetHealth {
+                transitions: vec![HealthTransition { service, address, healthy, failed: Default::default() }],
+            }
         }
         _ => {
             let overlay = Overlay { weight: Some(number as f64), ..Overlay::default() };

@@ -113,7 +113,7 @@ impl VersionLedger {
     }
 
     fn update_digest(&mut self, hash: u64, version: Version, add: bool) {
-        let entry_hash = mix(hash ^ mix(version.stamp ^ mix(version.node.0)));
+        let entry_hash = mix(hash ^ mix(version.stamp ^ mix(version.node.0 ^ version.amendment)));
         let new_digests = || WriterDigests { total: Digest::default(), buckets: Box::new([0; BUCKETS]) };
         let digests = self.digests.entry(version.node).or_insert_with(new_digests);
         digests.total.hash ^= entry_hash;
@@ -202,7 +202,7 @@ mod tests {
     }
 
     fn version(stamp: u64, node: u64) -> Version {
-        Version { stamp, node: NodeId(node) }
+        Version::new(stamp, NodeId(node))
     }
 
     #[test]

@@ -6,6 +6,7 @@ use super::ledger::Digest;
 use super::owner::NodeId;
 use super::record::{PublicationKey, PublicationRecord};
 use super::version::Version;
+use crate::check_state::CheckUpdate;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
@@ -219,6 +220,13 @@ pub enum DistroMessage {
     },
     /// Response to `Load`.
     Page(LoadPage),
+    /// Results of probes, for the member that holds the instances' connections. Not sent to older members.
+    Findings {
+        /// At most [`MAX_RECORDS`].
+        updates: Vec<CheckUpdate>,
+        /// Whether the receiver is to pass them on, because the sender cannot reach that member.
+        relay: bool,
+    },
 }
 
 impl DistroMessage {

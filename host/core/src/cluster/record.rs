@@ -4,6 +4,7 @@ use super::owner::{hash, mix};
 use super::version::Version;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -50,6 +51,9 @@ pub struct PublicationRecord {
     /// Marks a removal as [`RemovalReason::Disconnected`]. Older members ignore this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disconnected: bool,
+    /// For how much longer its holder retains it, if that member has lost its connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained_for: Option<Millis>,
 }
 
 /// Whether a publication is live or removed.
@@ -107,12 +111,18 @@ mod tests {
             &ClientId::address("10.0.0.5", 8080, true),
             &ServiceKey::new("", "", "orders"),
         );
-        let version = Version { stamp: u64::MAX >> 1, node: NodeId(u64::MAX) };
+        let version = Version::new(u64::MAX >> 1, NodeId(u64::MAX));
         for state in [
             PublicationState::Live(vec![Arc::new(Instance::new("10.0.0.5", 8080))]),
             PublicationState::Removed(RemovalReason::Expired),
         ] {
-            let record = PublicationRecord { key: key.clone(), version, state, disconnected: false };
+            let record = PublicationRecord {
+                key: key.clone(),
+                version,
+                state,
+                disconnected: false,
+                retained_for: None,
+            };
             let text = serde_json::to_string(&record).unwrap();
             assert_eq!(serde_json::from_str::<PublicationRecord>(&text).unwrap(), record, "{text}");
         }

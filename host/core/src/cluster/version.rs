@@ -1,7 +1,7 @@
 //! Versions of publications: last writer wins, by a hybrid logical clock.
 
 use super::date::TOLERANCE;
-use super::owner::NodeId;
+use super::owner::{NodeId, mix};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +24,28 @@ pub struct Version {
     pub stamp: u64,
     /// The writer.
     pub node: NodeId,
+    /// Orders the holder's additions to this write, such as a pass; 0 if there is none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub amendment: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Version {
+    /// Creates the version of a write.
+    pub const fn new(stamp: u64, node: NodeId) -> Self {
+        Self { stamp, node, amendment: 0 }
+    }
+
+    /// Returns the next amendment: a counter, and then a hash that tells concurrent amendments apart.
+    #[must_use]
+    pub fn amended(self, author: NodeId, now: Millis) -> Self {
+        let counter = (self.amendment >> 32) + 1;
+        Self { amendment: counter << 32 | mix(mix(author.0) ^ now.0) >> 32, ..self }
+    }
+
     /// Returns whether the stamp is more than [`MAX_CLOCK_SKEW`] ahead of `now`.
     pub fn is_too_far_ahead(&self, now: Millis) -> bool {
         self.stamp >> COUNTER_BITS > (now + MAX_CLOCK_SKEW).0
@@ -58,7 +77,7 @@ impl HybridClock {
         let continued = now.shifted(self.lead);
         let time = if continued > date + TOLERANCE { continued } else { date };
         self.last = (self.last + STAMP_STEP).max(time.0 << COUNTER_BITS);
-        Version { stamp: self.last, node: self.node }
+        Version::new(self.last, self.node)
     }
 
     /// Advances the clock past a version that was seen at the running time `now`.
@@ -102,6 +121,6 @@ mod tests {
 
     #[test]
     fn version_from_no_clock_is_rejected() {
-        assert!(Version { stamp: u64::MAX, node: NodeId(1) }.is_too_far_ahead(Millis(1_700_000_000_000)));
+        assert!(Version::new(u64::MAX, NodeId(1)).is_too_far_ahead(Millis(1_700_000_000_000)));
     }
 }

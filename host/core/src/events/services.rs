@@ -6,6 +6,7 @@ use super::kind::EventKind;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
+use crate::check_state::CheckState;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::naming::{InstanceList, ServiceSnapshot};
@@ -79,6 +80,7 @@ impl ServiceTracker {
             events: Vec::new(),
             last: [None, None],
             lost: None,
+            has_new_pass: false,
         };
         for difference in &differences {
             match *difference {
@@ -89,7 +91,8 @@ impl ServiceTracker {
             }
         }
         if !differences.is_empty() {
-            pass.update_service(before);
+            let mut changed = differences.iter().filter_map(|(_, new)| *new);
+            pass.update_service(before, changed.any(|one| one.enabled && is_confirmed(one)));
         }
         let [old_metadata, new_metadata] =
             [old, new].map(|side| side.and_then(|snapshot| snapshot.metadata.as_ref()));
@@ -121,17 +124,24 @@ struct Pass<'a> {
     last: [Option<(Cause, Option<Reason>)>; 2],
     /// Why an enabled instance was removed without a deregistration, if one was.
     lost: Option<Cause>,
+    /// Whether an instance has passed after it was pending.
+    has_new_pass: bool,
+}
+
+/// Returns whether an instance shows that an outage is over. A checked one does so only through a pass.
+fn is_confirmed(instance: &Instance) -> bool {
+    instance.healthy && instance.check_state() != Some(CheckState::Pending)
 }
 
 impl Pass<'_> {
     fn add(&mut self, instance: &Arc<Instance>) {
         self.push(EventKind::InstanceAdded, self.subject(instance));
         let track = self.history.instance_mut(self.service, instance);
-        if instance.healthy && track.has_failed {
-            self.set_health(instance, true, Cause::Request, None);
-        } else {
+        if !instance.healthy || !track.has_failed {
             track.set(self.now, HealthState::of(instance));
             track.has_failed = !instance.healthy;
+        } else if is_confirmed(instance) {
+            self.set_health(instance, true, Cause::Request, None);
         }
     }
 
@@ -149,6 +159,11 @@ impl Pass<'_> {
                 None => Cause::Request,
             };
             self.set_health(new, new.healthy, cause, reason);
+        } else if is_confirmed(new) && !is_confirmed(old) {
+            self.has_new_pass = true;
+            if self.history.instance_mut(self.service, new).has_failed {
+                self.set_health(new, true, Cause::Check, None);
+            }
         }
         let settings = |instance: &Instance| (instance.enabled, instance.weight.to_bits());
         for (kind, has_changed) in [
@@ -188,22 +203,22 @@ impl Pass<'_> {
         self.push(kind, InstanceEvent { cause: Some(cause), reason, ..self.subject(instance) });
     }
 
-    fn update_service(&mut self, before: Counts) {
+    fn update_service(&mut self, before: Counts, has_confirmed_instance: bool) {
         let at = self.now;
         let counts = self.counts;
         let [failure, recovery] = std::mem::take(&mut self.last);
-        let state =
-            if counts.total == 0 && self.lost.is_some() { HealthState::Unhealthy } else { counts.state() };
         let track = self.history.service_mut(self.service);
+        let is_down = !track.has_failed && counts.healthy == 0 && (before.healthy > 0 || failure.is_some());
+        let is_up = track.has_failed && has_confirmed_instance;
+        track.has_failed = is_down || (track.has_failed && !is_up);
+        let is_unhealthy = if counts.total == 0 { self.lost.is_some() } else { track.has_failed };
+        let state = if is_unhealthy { HealthState::Unhealthy } else { counts.state() };
         let is_first = track.since().is_none();
         if failure.is_some() && state == HealthState::Healthy {
             // An instance was lost, and the remaining ones are healthy.
             track.set(at, HealthState::Degraded);
         }
         let has_changed = track.set(at, state);
-        let is_down = before.healthy > 0 && counts.healthy == 0;
-        let is_up = track.has_failed && counts.healthy > 0;
-        track.has_failed = is_down || (track.has_failed && !is_up);
         if has_changed && !is_first && failure.is_none() && recovery.is_none() {
             self.log(None, state, self.lost.unwrap_or(Cause::Request), None);
         }
@@ -212,7 +227,8 @@ impl Pass<'_> {
             (_, true) => (EventKind::ServiceUp, recovery),
             _ => return,
         };
-        let (cause, reason) = last.unwrap_or((Cause::Request, None));
+        let (cause, reason) =
+            last.unwrap_or((if self.has_new_pass { Cause::Check } else { Cause::Request }, None));
         self.push_service(kind, Some(cause), reason);
     }
 

@@ -43,7 +43,7 @@ impl HealthState {
     }
 }
 
-/// The enabled instances of a service.
+/// The enabled instances of a service, without those that are [starting](Instance::is_starting).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Those that are healthy.
@@ -56,7 +56,7 @@ impl Counts {
     /// Counts `instances`.
     pub fn of<'a>(instances: impl IntoIterator<Item = &'a std::sync::Arc<Instance>>) -> Self {
         let mut counts = Self::default();
-        for instance in instances.into_iter().filter(|instance| instance.enabled) {
+        for instance in instances.into_iter().filter(|instance| instance.enabled && !instance.is_starting()) {
             counts.total += 1;
             counts.healthy += u32::from(instance.healthy);
         }

@@ -14,7 +14,7 @@ impl Naming {
     /// Sets the switches on this node only (`debug=true`).
     pub fn override_switches(&mut self, now: Millis, switches: Switches) {
         self.switches = Arc::new(switches);
-        self.checks.set_switches(now, self.switches.clone());
+        self.checks.set_switches(now, &mut self.registry, self.switches.clone());
         self.effects.push(Effect::Switches(self.switches.clone()));
     }
 
@@ -61,15 +61,17 @@ impl Naming {
     fn put_persistent(&mut self, now: Millis, service: &ServiceKey, address: &str, instance: Instance) {
         let service = &self.registry.intern(service);
         let client = persistent_client(address);
-        let instance = Arc::new(instance);
+        let check = self.local_record(now, (&client, service), &instance, false);
+        let instance = Arc::new(Instance { check, ..instance });
         let previous = self.registry.publication(&client, service);
         let moved = previous
             .as_ref()
             .and_then(|p| p.instances.first().filter(|old| old.cluster != instance.cluster).cloned());
-        let (target, is_unchanged) =
-            previous.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
-        if is_unchanged {
-            return;
+        let target = previous.as_ref().and_then(|previous| previous.target);
+        let known = previous.and_then(|previous| previous.instances.first());
+        if known.is_some_and(|known| known.has_same_values(&instance)) {
+            self.registry.set_record(&client, service, 0, instance.check.clone());
+            return target.into_iter().for_each(|id| self.checks.follow_registration(now, id, &instance));
         }
         let subject = Subject { service: self.registry.view(service), instance: &instance };
         let target = Some(self.checks.ensure_target(now, &client, subject, target));

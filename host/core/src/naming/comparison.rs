@@ -2,6 +2,7 @@
 
 use super::Naming;
 use crate::check_binding::BindingScope;
+use crate::cluster::message::SeedStanding;
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -31,6 +32,8 @@ pub struct BindingCoverage {
     pub covered: Vec<CoveredInstance>,
     /// Number of those for which another check takes precedence.
     pub overridden: usize,
+    /// Number of those that are copied from another registry, and are never probed.
+    pub copied: usize,
 }
 
 impl Naming {
@@ -45,12 +48,12 @@ impl Naming {
         let service = self.registry.view(key);
         let binding = rules.bindings().iter().find(|binding| binding.stored.scope == *scope);
         let Some((entry, binding)) = service.entry.zip(binding) else { return coverage };
+        let is_in_scope =
+            |one: &Instance| binding.clusters.covers_cluster(key, &one.cluster) && binding.selects(one);
         let mut profiles = BTreeMap::new();
         let mut seen = BTreeSet::new();
         for instance in entry.newest_first().flat_map(|(_, publication)| publication.instances.iter()) {
-            let is_in_scope =
-                binding.clusters.covers_cluster(key, &instance.cluster) && binding.selects(instance);
-            if !seen.insert(instance.sort_key()) || !is_in_scope {
+            if !seen.insert(instance.sort_key()) || !is_in_scope(instance) {
                 continue;
             }
             let check = rules.select(key, instance, service.metadata);
@@ -58,16 +61,20 @@ impl Naming {
                 coverage.overridden += 1;
                 continue;
             }
-            let profile = || self.checks.profile(key, &instance.cluster, &check.settings).0;
+            let profile = || self.checks.profile(key, &instance.cluster, &check).0;
             let is_healthy = self.as_listed(key, instance).healthy;
+            let substitute = entry.snapshot.as_ref().and_then(|list| list.substitute(instance));
             coverage.covered.push(CoveredInstance {
                 instance: instance.clone(),
-                is_served: is_healthy || entry.snapshot.as_ref().is_some_and(|list| list.is_spared(instance)),
+                is_served: substitute.map_or(is_healthy, |shown| shown.healthy),
                 can_recover: !is_healthy && (instance.healthy || !instance.ephemeral),
                 profile: *profiles.entry(&instance.cluster).or_insert_with(profile),
             });
             coverage.check = Some(check);
         }
+        let seeds = self.registry.last_known.seeds.listed(key);
+        let copies = seeds.filter(|seed| seed.standing == SeedStanding::Remote).map(|seed| &seed.instance);
+        coverage.copied = copies.filter(|one| is_in_scope(one) && !seen.contains(&one.sort_key())).count();
         coverage
     }
 }

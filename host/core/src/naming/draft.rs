@@ -28,6 +28,12 @@ pub(super) struct ListDraft {
     /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
     /// `None` if there are none, as in most services.
     pub contested: Option<Box<InstanceList>>,
+    /// The number of instances whose listing depends on the check records of the others.
+    pub dependents: usize,
+}
+
+fn is_dependent(instance: &Instance) -> bool {
+    !instance.healthy || instance.check.awaits_readiness()
 }
 
 impl ListDraft {
@@ -39,7 +45,8 @@ impl ListDraft {
         let (instances, contested) =
             InstanceList::deduplicate(published.map(|instance| with_overlay(overlays, instance)).collect());
         let contested = (!contested.is_empty()).then(|| Box::new(contested));
-        Self { instances, contested }
+        let dependents = instances.iter().filter(|instance| is_dependent(instance)).count();
+        Self { instances, contested, dependents }
     }
 
     /// Returns whether another client also publishes one of `instances`.
@@ -60,6 +67,9 @@ impl ListDraft {
         let mut put = |changed: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
             let [removed, new] =
                 [removed, new].map(|instance| instance.map(|instance| with_overlay(overlays, instance)));
+            let [before, after] =
+                [&removed, &new].map(|one| usize::from(one.as_deref().is_some_and(is_dependent)));
+            self.dependents = (self.dependents + after).saturating_sub(before);
             self.contested.as_ref().is_none_or(|all| all.get(changed.sort_key()).is_none())
                 && self.instances.put(changed.sort_key(), new) == removed
         };

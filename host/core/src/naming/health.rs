@@ -63,7 +63,7 @@ impl Naming {
         cluster: &str,
         check: &SelectedCheck,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
-        let (profile, mut origins) = self.checks.profile(service, cluster, &check.settings);
+        let (profile, mut origins) = self.checks.profile(service, cluster, check);
         if let CheckSource::Binding { scope } = &check.source {
             // A binding stores its timing in the same form as a service cluster.
             for origin in origins.iter_mut().filter(|origin| origin.is_set_by_check) {
@@ -81,8 +81,8 @@ impl Naming {
         instance: &Instance,
         settings: ClusterSettings,
     ) -> (Target, Arc<CheckerSettings>, Millis) {
-        let (profile, _) = self.checks.profile(service, &instance.cluster, &settings);
         let check = SelectedCheck { settings, ..SelectedCheck::default() };
+        let (profile, _) = self.checks.profile(service, &instance.cluster, &check);
         (check.target(service, instance), Arc::new(check.settings.checker), profile.timeout)
     }
 

@@ -284,10 +284,9 @@ impl Naming {
             return;
         }
         for (service, instances) in lists {
+            let instances: Vec<_> = instances.into_iter().map(|one| self.as_saved(&service, one)).collect();
             self.add_last_known(now, &service, |last_known| {
-                for instance in instances {
-                    last_known.own.add(&service, Arc::new(Instance { ephemeral: true, ..instance }));
-                }
+                instances.into_iter().for_each(|instance| last_known.own.add(&service, instance));
             });
         }
     }
@@ -370,6 +369,8 @@ impl Naming {
             last_known.borrowed_all_at = saved_at;
         }
         for (service, instances) in page.lists {
+            let instances = instances.into_iter().map(Arc::unwrap_or_clone);
+            let instances: Vec<_> = instances.map(|one| self.as_saved(&service, one)).collect();
             self.add_last_known(now, &service, |last_known| {
                 instances.into_iter().for_each(|instance| last_known.borrow(&service, instance));
             });
@@ -460,7 +461,11 @@ impl Naming {
         let published = entry.into_iter().flat_map(|entry| entry.instances());
         let registered: HashSet<_> = published.map(|instance| (&instance.ip, instance.port)).collect();
         for instance in instances.iter().filter(|one| !registered.contains(&(&one.ip, one.port))) {
-            self.registry.last_known.seeds.mark_departed(now, service, instance.clone());
+            // A newcomer that has never passed must not get calls by leaving.
+            if !instance.check.awaits_readiness() {
+                let departed = Instance { check: Default::default(), ..Instance::clone(instance) };
+                self.registry.last_known.seeds.mark_departed(now, service, Arc::new(departed));
+            }
         }
         self.seeds_changed(now, service);
     }

@@ -4,8 +4,10 @@
 //! [`Naming::take_effects`] before it responds, so a client reads its own write.
 
 mod admission;
+mod calls;
 mod causes;
 mod census;
+mod check_records;
 mod checks;
 mod client_map;
 mod committed;
@@ -28,6 +30,7 @@ mod overrides;
 mod param_limits;
 mod published;
 mod push;
+mod query;
 mod quota;
 mod registration;
 mod registrations;
@@ -44,6 +47,7 @@ mod summary;
 mod tests;
 mod view;
 
+pub use calls::Replacements;
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
 pub use checks::{
@@ -61,6 +65,9 @@ pub use options::{NamingOptions, RESTART_HOLD};
 pub use overrides::{OverriddenInstance, OverrideField};
 pub use param_limits::ParamLimits;
 pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
+pub use query::{
+    ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
+};
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
 pub use registrations::{RegisteredService, Registrations};
@@ -69,10 +76,7 @@ pub use retention::{
 };
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
-pub use snapshot::{
-    CheckNotes, ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot,
-    ThresholdCheck,
-};
+pub use snapshot::{CheckNotes, ServiceSnapshot};
 pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, PublisherView};
 
@@ -192,13 +196,6 @@ impl Naming {
         }
     }
 
-    /// Marks the services whose facts the checks have masked or unmasked.
-    fn follow_masks(&mut self, now: Millis) {
-        for service in self.checks.take_remasked() {
-            self.mark_changed(now, &service);
-        }
-    }
-
     /// Returns when [`Naming::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         let timer = self.wheel.next_deadline();
@@ -229,7 +226,7 @@ impl Naming {
         self.distro_due(now);
         self.suspects_due(now);
         self.send_inquiries();
-        self.follow_masks(now);
+        self.follow_checks(now);
         self.push_due(now);
     }
 
@@ -253,7 +250,7 @@ impl Naming {
     /// Returns the effects of the steps since the last call, in order. Snapshots are published before
     /// responses are sent.
     pub fn take_effects(&mut self, now: Millis) -> Vec<Effect> {
-        self.follow_masks(now);
+        self.follow_checks(now);
         for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
         }

@@ -36,3 +36,8 @@ impl DerefMut for PublishedInstances {
         }
     }
 }
+
+/// Returns whether two lists differ at most in their check records.
+pub(super) fn have_same_values(left: &[Arc<Instance>], right: &[Arc<Instance>]) -> bool {
+    left.len() == right.len() && left.iter().zip(right).all(|(left, right)| left.has_same_values(right))
+}

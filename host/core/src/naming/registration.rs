@@ -2,6 +2,7 @@
 
 use super::checks::Subject;
 use super::distro::WriteOrigin;
+use super::published::have_same_values;
 use super::quota::QuotaResource;
 use super::registry::Publication;
 use super::{Effect, Naming, QuotaExceeded};
@@ -96,16 +97,15 @@ impl Naming {
             instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
         let usage = self.check_client_quota(address, client, QuotaResource::Instances, additional)?;
         let current = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
-        let with_id = current.iter().rev().filter(|known| known.id.is_some());
-        let ids: BTreeMap<_, _> = with_id.map(|known| ((known.ip.as_str(), known.port), known)).collect();
-        let mut with_ids = Vec::with_capacity(instances.len());
-        for instance in instances {
-            let existing = ids.get(&(instance.ip.as_str(), instance.port)).map(|known| Arc::clone(known));
-            let instance = Instance { ephemeral: true, ..instance };
-            with_ids.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
-        }
+        let with_ids = self.prepare_ephemeral(now, (client, service), instances, current)?;
         self.touch_client(now, client);
-        let heartbeat_state = if with_ids == current {
+        let heartbeat_state = if have_same_values(&with_ids, current) {
+            if with_ids != current {
+                for (position, instance) in with_ids.iter().enumerate() {
+                    self.registry.set_record(client, service, position, instance.check.clone());
+                }
+                self.checks.sync_target(now, &mut self.registry, client, service);
+            }
             self.registry.publication(client, service).and_then(|unchanged| {
                 unchanged.touch(now, Millis(self.switches.client_beat_interval));
                 unchanged.heartbeat_state()
@@ -130,6 +130,39 @@ impl Naming {
         self.record_write(now, client, service, WriteOrigin::Client);
         self.expect_beat_with(now, client, service, heartbeat_state);
         Ok(())
+    }
+
+    /// Gives `instances`, which replace the client's `current` ones, their ids and check records.
+    fn prepare_ephemeral(
+        &mut self,
+        now: Millis,
+        (client, service): (&ClientId, &ServiceKey),
+        instances: Vec<Instance>,
+        current: &[Arc<Instance>],
+    ) -> Result<Vec<Arc<Instance>>, RegisterError> {
+        let with_id = current.iter().rev().filter(|known| known.id.is_some());
+        let ids: BTreeMap<_, _> = with_id.map(|known| ((known.ip.as_str(), known.port), known)).collect();
+        // Only a connection shows that the same process registers again.
+        let is_same_process = matches!(client, ClientId::Connection(_));
+        let checked = current.iter().filter(|known| is_same_process && !known.check.is_empty());
+        let records: BTreeMap<_, _> = checked.map(|known| (known.sort_key(), &known.check)).collect();
+        let is_batch = instances.len() > 1;
+        let mut prepared = Vec::with_capacity(instances.len());
+        for mut instance in instances {
+            instance.ephemeral = true;
+            instance.check = match records.get(&instance.sort_key()).map(|known| known.stored()) {
+                Some(check) => self.local_record(
+                    now,
+                    (client, service),
+                    &Instance { check, ..instance.clone() },
+                    is_batch,
+                ),
+                None => self.first_record(now, service, &instance, is_batch),
+            };
+            let existing = ids.get(&(instance.ip.as_str(), instance.port)).map(|known| Arc::clone(known));
+            prepared.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
+        }
+        Ok(prepared)
     }
 
     /// Removes the instances of `client` from `service`, if any.
@@ -289,7 +322,9 @@ impl Naming {
             known.as_ref().is_some_and(|known| !known.healthy) && self.checks.is_probed(subject);
         // Registering a replica again does not make it the primary.
         let healthy = instance.healthy && !stays_unhealthy && !self.checks.has_rejected_role(subject);
-        self.with_id(now, service, Instance { ephemeral: false, healthy, ..instance }, known.as_ref())
+        let instance = Instance { ephemeral: false, healthy, ..instance };
+        let check = self.first_record(now, service, &instance, false).stored();
+        self.with_id(now, service, Instance { check, ..instance }, known.as_ref())
     }
 
     /// Assigns the id that the instance's metadata selects. An unchanged generator keeps the existing id.

@@ -52,10 +52,10 @@ impl Naming {
             let mut seen = HashSet::new();
             let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
-            let spared = |instance: &Instance| entry.snapshot.as_ref()?.spared(instance).cloned();
+            let served = |instance: &Instance| entry.snapshot.as_ref()?.substitute(instance).cloned();
             RegisteredService {
                 service: key.clone(),
-                instances: shown.map(|one| spared(one).unwrap_or_else(|| self.as_listed(key, one))).collect(),
+                instances: shown.map(|one| served(one).unwrap_or_else(|| self.as_listed(key, one))).collect(),
                 departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
             }
         };

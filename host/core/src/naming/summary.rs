@@ -1,6 +1,7 @@
 //! The health of a service in a few numbers.
 
 use super::{Protection, ServiceSnapshot};
+use crate::check_state::CheckState;
 use crate::instance::Instance;
 use crate::{facts, roles};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ pub enum ServiceStatus {
     Healthy,
     /// Some are unhealthy.
     Degraded,
-    /// None is healthy.
+    /// All are unhealthy, apart from newcomers that have yet to pass.
     Down,
     /// There are none.
     Empty,
@@ -38,9 +39,18 @@ pub struct HealthSummary {
     pub protected: bool,
     /// Number of confirmed primaries, if the service declares that it has one.
     pub primaries: Option<usize>,
-    /// Enabled and unhealthy, but reported as healthy because no instance passes the check of their binding.
+    /// Enabled and unhealthy, but reported as healthy because no instance passes their check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spared: Option<usize>,
+    /// Counted as healthy, but without a pass of their current check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<usize>,
+    /// Enabled, but hidden from clients until their first pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_back: Option<usize>,
+    /// Newcomers that clients get without a pass, because their check gives no verdicts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unverified: Option<usize>,
     /// Whether a check leaves out the instances that are registered in a batch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_batches: bool,
@@ -56,28 +66,39 @@ impl HealthSummary {
 impl ServiceSnapshot {
     /// Counts the instances as a client that asks for all service clusters sees them.
     pub fn summary(&self, protection: Protection) -> HealthSummary {
+        let enabled_instances = || self.instances.iter().filter(|instance| instance.enabled);
         let mut enabled = 0;
         let mut healthy = 0;
+        let mut pending = 0;
+        let mut held_back = 0;
+        let mut unverified = 0;
+        let mut spared = 0;
+        let mut served = 0;
         let mut protectable = 0;
-        for instance in self.instances.iter().filter(|instance| instance.enabled) {
+        for instance in enabled_instances() {
             enabled += 1;
             healthy += usize::from(instance.healthy);
+            pending += usize::from(instance.healthy && instance.check_state() == Some(CheckState::Pending));
+            if instance.check.awaits_readiness() && self.is_held_back(instance) {
+                held_back += 1;
+                continue;
+            }
+            let is_spared = !instance.healthy && self.is_spared(instance);
+            let has_timed_out = instance.check.awaits_readiness() && instance.check.lacks_verdicts();
+            unverified += usize::from(instance.healthy && has_timed_out);
+            spared += usize::from(is_spared);
+            served += usize::from(instance.healthy || is_spared);
             protectable += usize::from(!instance.has_rejected_role());
         }
-        let status = match healthy {
-            _ if enabled == 0 => ServiceStatus::Empty,
-            _ if healthy == enabled => ServiceStatus::Healthy,
-            0 => ServiceStatus::Down,
-            _ => ServiceStatus::Degraded,
+        let status = if enabled == 0 {
+            ServiceStatus::Empty
+        } else if healthy == enabled {
+            ServiceStatus::Healthy
+        } else if enabled_instances().any(|instance| instance.healthy && !instance.check.is_newcomer()) {
+            ServiceStatus::Degraded
+        } else {
+            ServiceStatus::Down
         };
-        let spared = self
-            .checks
-            .failures
-            .iter()
-            .flat_map(|failures| &failures.spared)
-            .filter(|one| one.enabled)
-            .count();
-        let served = healthy + spared;
         let protected = served < protectable
             && self.threshold_for(served, protectable, protection).is_some_and(|check| check.reached);
         HealthSummary {
@@ -89,6 +110,9 @@ impl ServiceSnapshot {
             protected,
             primaries: self.primaries().map(|primaries| primaries.len()),
             spared: (spared > 0).then_some(spared),
+            pending: (pending > 0).then_some(pending),
+            held_back: (held_back > 0).then_some(held_back),
+            unverified: (unverified > 0).then_some(unverified),
             skips_batches: self.checks.skips_batches,
         }
     }

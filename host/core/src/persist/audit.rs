@@ -4,6 +4,7 @@ use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow, ApiKey, Role};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
 use crate::config::{Config, ConfigKey, ProposedChange};
+use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -182,6 +183,10 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             // History bookkeeping is not a user's change.
             let config = Config { appended: Vec::new(), ..(**config).clone() };
             serde_json::to_string(&Row::Config(Box::new(config)))
+        }
+        Some(Row::Instance(instance)) => {
+            // Its check record is not a user's change.
+            serde_json::to_string(&Row::Instance(Instance { check: Default::default(), ..instance.clone() }))
         }
         // What is kept for an undo would repeat the previous entry.
         Some(Row::Service(service)) => serde_json::to_string(&Row::Service(ServiceMetadata {

@@ -1,8 +1,10 @@
 //! Stores persistent instances, and whether an import or a client has written them.
 
-use super::{Reply, Row, RowChange, RowKey, Rows};
+use super::{Reply, Row, RowChange, RowKey, Rows, put};
+use crate::check_state::CheckUpdate;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
+use std::collections::BTreeMap;
 
 /// Stores an instance, or removes it if `instance` is `None`.
 pub(super) fn set<R: Rows>(
@@ -39,6 +41,23 @@ pub(super) fn import<R: Rows>(
         return Ok((Reply::Exists, Vec::new()));
     }
     Ok((Reply::Done, set(rows, service, address.to_owned(), instance, true)?))
+}
+
+pub(super) fn record_checks<R: Rows>(rows: &R, updates: &[CheckUpdate]) -> Result<Vec<RowChange>, R::Error> {
+    let mut changes = BTreeMap::new();
+    for update in updates {
+        let key = RowKey::Instance(update.service.clone(), update.client.text().to_owned());
+        let row = match changes.get(&key) {
+            Some(changed) => Some(Row::clone(changed)),
+            None => rows.get(&key)?,
+        };
+        let Some(Row::Instance(instance)) = row else { continue };
+        let check = instance.check.updated(update);
+        if check != instance.check && instance.metadata_id() == update.metadata_id {
+            changes.insert(key, Row::Instance(Instance { check, ..instance }));
+        }
+    }
+    Ok(changes.into_iter().map(|(key, row)| put(key, row)).collect())
 }
 
 #[cfg(test)]

@@ -34,6 +34,7 @@ pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, spl
 use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::check_binding::{BindingScope, BoundCheck, StoredBinding};
+use crate::check_state::{CheckUpdate, Revisions};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
     HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, ProposedChange, Quota, QuotaScope,
@@ -489,6 +490,8 @@ pub enum Command {
     },
     /// Like [`Self::Access`], but a role that it leaves without users keeps its permissions.
     AccessKeepingRoles(Box<AccessCommand>),
+    /// Updates the check records of persistent instances, skipping removed ones.
+    RecordChecks(Vec<CheckUpdate>),
 }
 
 /// The command level of this release.
@@ -508,6 +511,9 @@ pub struct HealthTransition {
     pub address: String,
     /// The new health.
     pub healthy: bool,
+    /// The revision of the check, if this failure may hide the instance.
+    #[serde(default, skip_serializing_if = "Revisions::is_empty")]
+    pub failed: Revisions,
 }
 
 /// A change to the metadata of overlays.
@@ -594,6 +600,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::ImportInstance { service, address, instance, overwrite } => {
             return instance::import(rows, service, address, instance.as_deref(), *overwrite);
         }
+        Command::RecordChecks(updates) => instance::record_checks(rows, updates)?,
         Command::SetHealth { transitions } => naming::set_health(rows, transitions)?,
         Command::CreateService { service, metadata } => {
             return naming::create_service(rows, service, metadata);

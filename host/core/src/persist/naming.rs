@@ -147,6 +147,7 @@ pub(super) fn set_health<R: Rows>(
         let key = RowKey::Instance(transition.service.clone(), transition.address.clone());
         if let Some(Row::Instance(mut instance)) = rows.get(&key)? {
             instance.healthy = transition.healthy;
+            instance.check = instance.check.with(|details| details.failed = transition.failed.clone());
             changes.insert(key, Row::Instance(instance));
         }
     }
@@ -229,6 +230,7 @@ mod tests {
                 service: service(),
                 address: "10.0.0.5:3306".into(),
                 healthy,
+                failed: Default::default(),
             }],
         }
     }

@@ -92,6 +92,7 @@ fn removes(command: &Command) -> bool {
                 | Command::ImportInstance { instance: None, .. }
                 | Command::TrimHistory(_)
                 | Command::SetHealth { .. }
+                | Command::RecordChecks(_)
                 | Command::SetFacts { .. }
                 | Command::RemoveCluster { .. }
                 | Command::ReplaceCheck { settings: None, .. }

@@ -96,8 +96,12 @@ async fn unreadable_row_stops_the_store_with_an_error() {
         Ok(())
     })
     .unwrap();
-    let transition =
-        HealthTransition { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
+    let transition = HealthTransition {
+        service: service.clone(),
+        address: "10.0.0.1:1".into(),
+        healthy: false,
+        failed: Default::default(),
+    };
     let response = store.propose(Command::SetHealth { transitions: vec![transition] }).await;
     let failure = tokio::time::timeout(Duration::from_secs(60), store.failed()).await.unwrap();
     assert!(failure.reason.contains("row Instance(public#DEFAULT_GROUP@@orders"), "{failure}");

@@ -52,6 +52,7 @@ fn instances() -> impl Strategy<Value = Command> {
         service: service(&name),
         address: format!("{ip}:1"),
         healthy,
+        failed: Default::default(),
     });
     prop_oneof![
         4 => (name(), ip(), finite(), metadata()).prop_map(|(name, ip, weight, metadata)| {

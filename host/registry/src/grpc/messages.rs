@@ -97,6 +97,7 @@ impl InstanceBody {
             ephemeral: self.ephemeral,
             metadata: self.metadata.clone(),
             id: Some(self.instance_id.trim()).filter(|id| !id.is_empty()).map(Into::into),
+            check: Default::default(),
             ..Instance::new(self.ip.trim(), u16::try_from(self.port).ok()?)
         })
     }

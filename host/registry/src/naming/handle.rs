@@ -575,7 +575,12 @@ impl NamingHandle {
         port: u16,
         healthy: bool,
     ) -> Result<(), WriteError> {
-        let transitions = vec![HealthTransition { service, address: format!("{ip}:{port}"), healthy }];
+        let transitions = vec![HealthTransition {
+            service,
+            address: format!("{ip}:{port}"),
+            healthy,
+            failed: Default::default(),
+        }];
         self.propose(Command::SetHealth { transitions }).await
     }
 

@@ -21,6 +21,8 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_BATCH_PROPOSALS: usize = 4_096;
 /// A write, and so its audit entry, takes no further transitions once it has this many.
 const MAX_MERGED_TRANSITIONS: usize = 32;
+/// Maximum number of check records in one write, which has no audit entry.
+const MAX_MERGED_UPDATES: usize = 256;
 
 /// Starts the executor.
 pub fn start_proposals(tasks: &Tasks, naming: NamingHandle, clock: Clock, queue: mpsc::Receiver<Proposal>) {
@@ -54,8 +56,13 @@ fn merge(batch: Vec<Proposal>) -> Vec<Proposal> {
     let mut merged: Vec<Proposal> = Vec::new();
     // The latest write to the overlays of each service, and under `None` that to persistent instances.
     let mut latest: HashMap<Option<ServiceKey>, usize> = HashMap::new();
+    let mut updates = Vec::new();
     for mut proposal in batch {
-        let rows = match &proposal.command {
+        let rows = match &mut proposal.command {
+            Command::RecordChecks(more) => {
+                updates.append(more);
+                continue;
+            }
             Command::SetHealth { .. } => None,
             Command::BatchMetadata { service, .. } => Some(service.clone()),
             _ => {
@@ -71,6 +78,9 @@ fn merge(batch: Vec<Proposal>) -> Vec<Proposal> {
             merged.push(proposal);
         }
     }
+    // They come last, because a failure is more urgent, and facts must precede the pass that lists a newcomer.
+    let records = updates.chunks(MAX_MERGED_UPDATES).map(|part| Command::RecordChecks(part.to_vec()));
+    merged.extend(records.map(|command| Proposal { command, transitions: Vec::new() }));
     merged
 }
 
@@ -135,6 +145,7 @@ mod tests {
                 service: ServiceKey::new("", "", "web"),
                 address: format!("127.0.0.1:{port}"),
                 healthy: false,
+                failed: Default::default(),
             };
             Proposal {
                 command: Command::SetHealth { transitions: vec![transition] },

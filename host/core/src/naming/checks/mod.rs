@@ -5,7 +5,7 @@
 //! the client registered.
 //!
 //! [`HealthChecks`] reads the registry, in which it sets only the target of a publication.
-//! Everything else leaves it as an effect, such as a probe or a proposal, or as a mask of facts.
+//! Everything else leaves it as an effect, such as a probe or a proposal, as a finding, or as a mask of facts.
 
 mod batches;
 mod busy_slots;
@@ -13,6 +13,7 @@ mod capacity;
 mod facts;
 mod facts_state;
 mod fair_queue;
+mod findings;
 mod history;
 mod host_queue;
 mod lateness;
@@ -21,12 +22,12 @@ mod limits;
 mod opinions;
 mod outdated_facts;
 mod parked;
+mod previous_release;
 mod probe;
 mod proposals;
 mod roles;
 mod saved_state;
 mod selection;
-mod sparing;
 mod subject;
 mod targets;
 mod unchecked;
@@ -45,11 +46,14 @@ pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
 use super::fact_mask::FactMasks;
-use super::registry::Registry;
+use super::instances::InstanceList;
+use super::registry::{Registry, ServiceView};
 use super::ring::Ring;
+use super::snapshot::CheckNotes;
 use super::{Effect, NamingCounters, TargetId};
+use crate::check_state::CheckUpdate;
 use crate::health::CheckRules;
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::switches::Switches;
 use crate::time::Millis;
 use crate::unchecked::MAX_UNCHECKED_SERVICES;
@@ -58,6 +62,7 @@ use batches::Batches;
 use lateness::Lateness;
 use leftovers::Leftovers;
 use opinions::OpinionQueue;
+use previous_release::WitnessCounts;
 use probe::ProbeScheduler;
 use proposals::Proposals;
 use selection::ResolvedCheck;
@@ -97,8 +102,12 @@ pub(super) struct HealthChecks {
     /// Targets that are reported because they get no verdicts.
     unchecked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     batches: Batches,
-    /// The number of [witnesses](sparing) of each binding that has failures in a service, by its stamp.
-    witnesses: ServiceMap<BTreeMap<String, usize>>,
+    /// `None` unless a member runs the previous release.
+    witnesses: Option<WitnessCounts>,
+    /// Publications whose check may have changed.
+    reselected: Vec<(ClientId, ServiceKey)>,
+    /// Findings about ephemeral instances.
+    updates: Vec<CheckUpdate>,
     leftovers: Leftovers,
     masks: ServiceMap<FactMasks>,
     /// Services whose masks or notes have changed.
@@ -124,7 +133,9 @@ impl HealthChecks {
             parked: BTreeMap::new(),
             unchecked: BTreeMap::new(),
             batches: Batches::default(),
-            witnesses: ServiceMap::default(),
+            witnesses: None,
+            reselected: Vec::new(),
+            updates: Vec::new(),
             leftovers: Leftovers::default(),
             masks: ServiceMap::default(),
             remasked: Vec::new(),
@@ -143,10 +154,30 @@ impl HealthChecks {
         self.ring = ring;
     }
 
-    pub(super) fn set_switches(&mut self, now: Millis, switches: Arc<Switches>) {
+    pub(super) fn set_switches(&mut self, now: Millis, registry: &mut Registry, switches: Arc<Switches>) {
+        let covers_other_services = self.switches.health_check_enabled != switches.health_check_enabled
+            || self.switches.health_check_white_list != switches.health_check_white_list;
         self.switches = switches;
         self.resolved.clear();
         self.wake_all(now, None);
+        if covers_other_services {
+            self.reselect_all(now, registry);
+        }
+    }
+
+    pub(super) fn has_targets(&self) -> bool {
+        self.probes.len() > 0
+    }
+
+    /// Returns the notes for a service's next list.
+    pub(super) fn review_list(&mut self, service: ServiceView<'_>, list: &InstanceList) -> CheckNotes {
+        self.review_witnesses(service, list);
+        CheckNotes { skips_batches: self.batches.has_skipped(service.key), ..CheckNotes::default() }
+    }
+
+    /// Returns the publications whose check may have changed since the last call.
+    pub(super) fn take_reselected(&mut self) -> Vec<(ClientId, ServiceKey)> {
+        std::mem::take(&mut self.reselected)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
@@ -167,7 +198,12 @@ impl HealthChecks {
         for timer in due {
             match timer {
                 Timer::Probe(id) => self.probe_due(now, registry, id),
-                Timer::Gap(id) => self.review_gap(now, id),
+                Timer::Gap(id) => {
+                    self.review_gap(now, id);
+                    if let Some(subject) = self.subject(registry, id) {
+                        self.report_gap(now, id, subject);
+                    }
+                }
                 Timer::Commit(id) => self.commit_due(now, registry, id),
             }
         }

@@ -65,10 +65,11 @@ impl HealthChecks {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
-        let was_healthy = subject.is_healthy();
         if let Some(probe) = self.probes.get_mut(id)
             && probe.opinion_request.is_none_or(|pending| pending.deadline.is_some_and(|end| end <= now))
         {
+            // A starting instance may pass before the opinions arrive, so they must not fail it.
+            let was_healthy = subject.is_healthy() && !probe.is_starting(now);
             probe.opinion_request = Some(OpinionRequest { deadline: None, was_healthy });
             probe.next_review = now + REVIEW_INTERVAL;
             let job = check.job(id, subject, Millis(0), state.to_vec());
@@ -134,6 +135,13 @@ impl HealthChecks {
         let Some(subject) = self.subject(registry, id) else { return };
         let service = subject.service.key;
         let address = subject.instance.address();
+        let check = self.resolve(subject);
+        let still_counts =
+            self.is_enabled(service) && self.checks_here(id) && !self.has_changed(id, subject, &check);
+        // Opinions carry no role.
+        if still_counts && majority == Some(true) && !subject.expects_single_primary() {
+            self.report_pass(id, subject, &check, subject.instance.check.has_role);
+        }
         let Some(healthy) = majority.filter(|healthy| *healthy != was_healthy) else {
             if was_healthy {
                 tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; \
@@ -141,10 +149,18 @@ impl HealthChecks {
             }
             return;
         };
-        let check = self.resolve(subject);
-        let still_counts =
-            self.is_enabled(service) && self.checks_here(id) && !self.has_changed(id, subject, &check);
         if subject.is_healthy() == healthy || !still_counts {
+            return;
+        }
+        let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
+            _ if healthy => "host.outvoted the check passes on the other members".to_owned(),
+            Some((_, last)) if last.outcome.is_failure() => {
+                format!("{} {}", last.code, last.message)
+            }
+            // Another probe has finished while the members were asked.
+            _ => audit::CONFIRMED_BY_MEMBERS.to_owned(),
+        };
+        if !self.set_health(id, subject, healthy, reason.trim()) {
             return;
         }
         tracing::info!(
@@ -155,14 +171,5 @@ impl HealthChecks {
             "instance health changed, confirmed by other members"
         );
         self.update_facts(id, subject, &check, healthy);
-        let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
-            _ if healthy => "host.outvoted the check passes on the other members".to_owned(),
-            Some((_, last)) if last.outcome.is_failure() => {
-                format!("{} {}", last.code, last.message)
-            }
-            // Another probe has finished while the members were asked.
-            _ => audit::CONFIRMED_BY_MEMBERS.to_owned(),
-        };
-        self.set_health(subject, healthy, reason.trim());
     }
 }

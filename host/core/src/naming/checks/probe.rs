@@ -9,6 +9,7 @@ use super::history::VerdictHistory;
 use super::limits::ProbeLimits;
 use super::verdict_gap::VerdictGap;
 use super::warnings::WarningCounts;
+use crate::check_state::{CheckRecord, STARTUP_INTERVAL, STARTUP_PERIOD};
 use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
 use crate::ids::{ClientId, ServiceKey};
@@ -79,12 +80,30 @@ pub(super) struct ProbeTarget {
     pub saved: Option<Box<[u8]>>,
     /// Whether this node checks it, and its latest probe was conclusive.
     pub has_verdict: bool,
+    /// Whether any of its probes here was conclusive.
+    pub has_had_verdict: bool,
     pub gap: Option<Box<VerdictGap>>,
+    /// The registration that had yet to pass when its latest probe started.
+    pub registration: Option<u64>,
+    /// The end of a newcomer's [`STARTUP_PERIOD`].
+    startup_end: Option<Millis>,
 }
 
 impl ProbeTarget {
     pub(super) const fn is_running(&self) -> bool {
         self.slot.is_some()
+    }
+
+    /// Notes the record of its instance at the start of a probe.
+    pub(super) fn follow_record(&mut self, now: Millis, record: &CheckRecord) {
+        self.registration = record.registration;
+        let startup_end = self.startup_end.unwrap_or(now + STARTUP_PERIOD);
+        self.startup_end = (record.awaits_readiness() && !record.is_unverified).then_some(startup_end);
+    }
+
+    /// Returns whether it is a newcomer that is probed often, and whose failures are expected.
+    pub(super) fn is_starting(&self, now: Millis) -> bool {
+        self.startup_end.is_some_and(|end| now < end)
     }
 
     /// Returns what the next probe is for.
@@ -193,7 +212,10 @@ impl ProbeScheduler {
             fingerprint: 0,
             saved: None,
             has_verdict: false,
+            has_had_verdict: false,
             gap: None,
+            registration: None,
+            startup_end: None,
         };
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push((NonZeroU32::MIN, None));
@@ -295,18 +317,20 @@ impl ProbeScheduler {
     /// Sets and returns the time at which a target is next due.
     pub(super) fn reschedule(&mut self, now: Millis, id: TargetId, jitter: Millis) -> Option<Millis> {
         let probe = self.get_mut(id)?;
-        probe.due = now + probe.state.interval + jitter;
+        let pause = probe.state.interval + jitter;
+        probe.due = now + if probe.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
         Some(probe.due)
     }
 
-    /// Records a result, and returns the instance's new health if it changes. A new role changes it at once.
+    /// Records a result, and returns the instance's new health if it changes.
+    /// A result that `is_decisive` changes it without thresholds and damping.
     pub(super) fn finish(
         &mut self,
         now: Millis,
         id: TargetId,
         report: ProbeReport,
         healthy: bool,
-        has_new_role: bool,
+        is_decisive: bool,
         profile: &CheckProfile,
     ) -> Option<bool> {
         let ProbeReport { verdict, duration, .. } = report;
@@ -325,7 +349,7 @@ impl ProbeScheduler {
         probe.state.last = Some((now, verdict));
         let state = &mut probe.state;
         let was_suppressed = state.damping.suppressed();
-        let transition = if has_new_role {
+        let transition = if is_decisive {
             (state.counts, state.damping) = Default::default();
             Some(outcome.is_pass()).filter(|new| *new != healthy)
         } else {

@@ -2,6 +2,7 @@
 
 use super::Subject;
 use crate::audit::{self, ResourceChange};
+use crate::check_state::{CheckUpdate, Revisions};
 use crate::ids::ServiceKey;
 use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata};
 use crate::naming::Effect;
@@ -9,7 +10,7 @@ use crate::persist::{Command, HealthTransition, MetadataEdit};
 use std::collections::BTreeMap;
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
-type Finding = (String, Option<ResourceChange>);
+type EditedInstance = (String, Option<ResourceChange>);
 
 /// Results that wait to be proposed.
 #[derive(Debug, Default)]
@@ -18,8 +19,10 @@ pub(super) struct Proposals {
     facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
     /// Those of persistent instances.
     transitions: Vec<(HealthTransition, ResourceChange)>,
+    /// Changes of the check records of persistent instances.
+    updates: Vec<CheckUpdate>,
     /// Edits of overlays.
-    findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<Finding>>,
+    edits: BTreeMap<(ServiceKey, MetadataEdit), Vec<EditedInstance>>,
 }
 
 impl Proposals {
@@ -31,17 +34,21 @@ impl Proposals {
         self.facts.get_mut(service).and_then(|pending| pending.remove(id));
     }
 
+    pub(super) fn record(&mut self, update: CheckUpdate) {
+        self.updates.push(update);
+    }
+
     pub(super) fn edit_overlay(
         &mut self,
         subject: Subject<'_>,
         edit: MetadataEdit,
         transition: Option<ResourceChange>,
     ) {
-        let findings = self.findings.entry((subject.service.key.clone(), edit)).or_default();
-        findings.push((subject.instance.metadata_id(), transition));
+        let edits = self.edits.entry((subject.service.key.clone(), edit)).or_default();
+        edits.push((subject.instance.metadata_id(), transition));
     }
 
-    /// Proposes a transition. A failure is stored with the `stamp` of its binding.
+    /// Proposes a transition. A failure is stored with the `stamp` of its check.
     pub(super) fn set_health(
         &mut self,
         subject: Subject<'_>,
@@ -53,7 +60,10 @@ impl Proposals {
         let address = subject.instance.address();
         let transition = audit::health_transition(&service, &address, healthy, reason);
         if !subject.instance.ephemeral {
-            return self.transitions.push((HealthTransition { service, address, healthy }, transition));
+            let failed = stamp.filter(|_| !healthy).map(Revisions::parse).unwrap_or_default();
+            return self
+                .transitions
+                .push((HealthTransition { service, address, healthy, failed }, transition));
         }
         let edit = if healthy {
             MetadataEdit::Remove(vec![KEY_CHECKED.into(), KEY_FAILED_BINDING.into()])
@@ -70,12 +80,15 @@ impl Proposals {
         for (service, facts) in self.facts.into_iter().filter(|(_, facts)| !facts.is_empty()) {
             propose(Command::SetFacts { service, facts }, Vec::new());
         }
+        if !self.updates.is_empty() {
+            propose(Command::RecordChecks(self.updates), Vec::new());
+        }
         if !self.transitions.is_empty() {
             let (transitions, changes) = self.transitions.into_iter().unzip();
             propose(Command::SetHealth { transitions }, changes);
         }
-        for ((service, edit), findings) in self.findings {
-            let (metadata_ids, changes): (_, Vec<_>) = findings.into_iter().unzip();
+        for ((service, edit), edits) in self.edits {
+            let (metadata_ids, changes): (_, Vec<_>) = edits.into_iter().unzip();
             propose(
                 Command::BatchMetadata { service, metadata_ids, edit },
                 changes.into_iter().flatten().collect(),

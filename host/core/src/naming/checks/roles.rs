@@ -23,7 +23,8 @@ impl HealthChecks {
             known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
         };
         let claims_primary = verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY);
-        let is_returning_primary = claims_primary && !subject.is_healthy() && !was_promoted();
+        let is_out_of_service = !subject.is_healthy() || subject.instance.check.awaits_readiness();
+        let is_returning_primary = claims_primary && is_out_of_service && !was_promoted();
         if is_returning_primary && subject.expects_single_primary() && subject.has_other_primary() {
             let message = "the server has returned as a primary, but another instance is the primary";
             *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);

@@ -1,6 +1,10 @@
 //! Selects the check of a service cluster, and its parameters.
 
 use super::{HealthChecks, Subject};
+use crate::check_binding::ALLOW_EMPTY_STAMP;
+use crate::check_state::Coverage;
+use crate::check_timing;
+use crate::cluster::owner::hash;
 use crate::facts::FactSelection;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::ServiceKey;
@@ -9,8 +13,9 @@ use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
 use crate::rollout::fingerprint;
-use crate::service::{CheckerSettings, ClusterSettings};
+use crate::service::CheckerSettings;
 use crate::time::Millis;
+use arcstr::ArcStr;
 use std::sync::Arc;
 
 /// The effective check of a service cluster.
@@ -23,6 +28,9 @@ pub(super) struct ResolvedCheck {
     pub facts: FactSelection,
     /// All names in `facts`.
     fact_names: Arc<[String]>,
+    pub coverage: Coverage,
+    /// Stored with its failures, if they may hide instances.
+    failure_stamp: Option<ArcStr>,
     /// Of the checker.
     fingerprint: u64,
 }
@@ -38,9 +46,10 @@ impl ResolvedCheck {
         ))
     }
 
-    /// Returns the stamp of its binding, if it has one.
-    pub(super) fn stamp(&self) -> Option<&str> {
-        Some(&self.selected.binding.as_ref()?.stamp)
+    /// Returns the revision to store with a failure that may hide the instance.
+    /// A binding only marks a persistent instance as unhealthy.
+    pub(super) fn failure_stamp(&self, subject: Subject<'_>) -> Option<&ArcStr> {
+        self.failure_stamp.as_ref().filter(|_| subject.instance.ephemeral || self.selected.binding.is_none())
     }
 
     pub(super) fn job(
@@ -62,6 +71,16 @@ impl ResolvedCheck {
     }
 }
 
+/// Returns the revision of a check, which is the same on every member and in every release.
+/// Only a binding counts its changes, so any other check is identified by its probe.
+fn revision(check: &SelectedCheck) -> ArcStr {
+    if let Some(binding) = &check.binding {
+        return binding.revision.clone();
+    }
+    let probe = format!("{} {}", check.settings.checker.to_json(), check.settings.port().unwrap_or_default());
+    format!("{:x}", hash(probe.as_bytes()) >> 32).into()
+}
+
 impl HealthChecks {
     pub(in crate::naming) fn select(&self, service: ServiceView<'_>, instance: &Instance) -> SelectedCheck {
         self.rules.select(service.key, instance, service.metadata)
@@ -76,22 +95,48 @@ impl HealthChecks {
         self.rules.candidates(service.key, cluster, service.metadata).collect()
     }
 
-    /// Returns the parameters of a check with these `settings`, and the origin of each.
+    /// Returns the parameters of `check`, and the origin of each.
     pub(in crate::naming) fn profile(
         &self,
         service: &ServiceKey,
         cluster: &str,
-        settings: &ClusterSettings,
+        check: &SelectedCheck,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
+        let settings = &check.settings;
         let (mut profile, mut origins) =
             self.rules.explain(&self.switches, service, cluster, &settings.checker.kind);
-        crate::check_timing::apply(&settings.metadata, &mut profile, &mut origins);
+        let has_readiness = check.bound().is_some_and(|bound| bound.readiness);
+        let timing = has_readiness.then(|| check_timing::with_readiness_defaults(&settings.metadata));
+        check_timing::apply(timing.as_ref().unwrap_or(&settings.metadata), &mut profile, &mut origins);
         (profile, origins)
     }
 
     pub(in crate::naming) fn forget_service(&mut self, service: &ServiceKey) {
         self.resolved.remove(service);
-        self.witnesses.remove(service);
+        if let Some(witnesses) = &mut self.witnesses {
+            witnesses.remove(service);
+        }
+    }
+
+    /// Returns the check that some member probes an instance with, if all members keep check states.
+    pub(in crate::naming) fn coverage(&mut self, subject: Subject<'_>, is_batch: bool) -> Option<Coverage> {
+        let Subject { service, instance } = subject;
+        let may_have_check =
+            !instance.ephemeral || service.metadata.is_some() || self.rules.may_cover(service.key);
+        if !may_have_check || self.has_older_member() || !self.is_enabled(service.key) {
+            return None;
+        }
+        let check = self.resolve(subject);
+        // Only the removal of a service clears its part of the cache.
+        if service.entry.is_none() {
+            self.resolved.remove(service.key);
+        }
+        let is_probed = if instance.ephemeral {
+            check.selected.covers_ephemeral() && (check.selected.probes_batches || !is_batch)
+        } else {
+            !check.checker.is_none()
+        };
+        is_probed.then(|| check.coverage.clone())
     }
 
     /// Returns the check of an instance, if it is cached.
@@ -118,14 +163,34 @@ impl HealthChecks {
     }
 
     fn prepare(&self, subject: Subject<'_>, mut selected: SelectedCheck) -> Arc<ResolvedCheck> {
-        let (profile, _) = self.profile(subject.service.key, &subject.instance.cluster, &selected.settings);
+        let (profile, _) = self.profile(subject.service.key, &subject.instance.cluster, &selected);
+        let bound = selected.bound();
+        let coverage = Coverage {
+            revision: revision(&selected),
+            readiness: bound.is_some_and(|bound| bound.readiness),
+            protect_threshold: bound.and_then(|bound| bound.protect_threshold).unwrap_or_default(),
+        };
+        let failure_stamp = match bound {
+            Some(bound) if bound.allow_empty => Some(ALLOW_EMPTY_STAMP.into()),
+            None if !selected.settings.hides_failing() => None,
+            _ => Some(coverage.revision.clone()),
+        };
         let shared = selected.binding.as_ref().and_then(|binding| binding.checker.clone());
         let checker = shared.unwrap_or_else(|| Arc::new(selected.settings.checker.clone()));
         selected.settings.checker.settings.clear();
         let facts = std::mem::take(&mut selected.facts);
         let fact_names = facts.metadata.union(&facts.metrics).cloned().collect();
         let fingerprint = fingerprint(&checker);
-        Arc::new(ResolvedCheck { selected, checker, profile, facts, fact_names, fingerprint })
+        Arc::new(ResolvedCheck {
+            selected,
+            checker,
+            profile,
+            facts,
+            fact_names,
+            coverage,
+            failure_stamp,
+            fingerprint,
+        })
     }
 
     /// Returns whether the switches allow the checks of a service.

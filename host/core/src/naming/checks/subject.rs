@@ -24,6 +24,10 @@ impl<'a> Subject<'a> {
         self.service.overlays?.get(&self.instance.metadata_id())
     }
 
+    pub(super) fn stamp(self, key: &str) -> Option<&'a str> {
+        self.overlay()?.metadata.get(key)
+    }
+
     /// Returns whether any client publishes it.
     pub(super) fn is_registered(self) -> bool {
         let Self { service, instance } = self;

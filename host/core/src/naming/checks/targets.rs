@@ -3,6 +3,7 @@
 use super::batches::BatchTargets;
 use super::{HealthChecks, Subject, Timer};
 use crate::check_binding::StoredBinding;
+use crate::check_state::STARTUP_INTERVAL;
 use crate::check_timing;
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
@@ -46,6 +47,7 @@ impl HealthChecks {
 
     /// Adds a target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
     /// expect one primary it is immediate, because a new replica may have been registered as healthy.
+    /// So it is for a registration under `--readiness`, which a deployment waits for.
     fn add_target(
         &mut self,
         now: Millis,
@@ -53,10 +55,12 @@ impl HealthChecks {
         subject: Subject<'_>,
         position: usize,
     ) -> TargetId {
-        let profile = self.resolve(subject).profile;
+        let check = self.resolve(subject);
+        let profile = check.profile;
+        let is_awaited = check.coverage.readiness && subject.instance.check.registration.is_some();
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
-        let due = if subject.expects_single_primary() { now } else { now + delay };
+        let due = if is_awaited || subject.expects_single_primary() { now } else { now + delay };
         let id = self.probes.add(
             client,
             subject.service.key,
@@ -67,6 +71,20 @@ impl HealthChecks {
         );
         self.timers.insert(due, Timer::Probe(id));
         id
+    }
+
+    /// Advances the next probe of an instance that has registered again, and so needs a fresh pass.
+    pub(in crate::naming) fn follow_registration(&mut self, now: Millis, id: TargetId, instance: &Instance) {
+        let registration = instance.check.registration;
+        let Some(probe) = self.probes.get_mut(id).filter(|_| registration.is_some()) else { return };
+        // A client that registers without pause must not be probed without pause.
+        let Some(due) = probe.state.last.as_ref().map(|(at, _)| now.max(*at + STARTUP_INTERVAL)) else {
+            return;
+        };
+        if probe.registration != registration && due < probe.due {
+            probe.due = due;
+            self.timers.insert(due, Timer::Probe(id));
+        }
     }
 
     fn drop_target(&mut self, id: TargetId) {
@@ -85,6 +103,7 @@ impl HealthChecks {
     ) -> TargetId {
         let id = known.unwrap_or_else(|| self.add_target(now, client, subject, 0));
         self.wake(now, id); // Its service cluster may have changed.
+        self.follow_registration(now, id, subject.instance);
         id
     }
 
@@ -128,6 +147,7 @@ impl HealthChecks {
                 probe.position = position;
             }
             let id = known.unwrap_or_else(|| self.add_target(now, client, subject, position));
+            self.follow_registration(now, id, instance);
             targets.push((instance.clone(), Some(id)));
         }
         if let Some(id) = single {
@@ -201,10 +221,8 @@ impl HealthChecks {
         let mut clusters =
             previous.into_iter().chain(service.metadata).flat_map(|stored| stored.clusters.values());
         let has_interval = clusters.any(|settings| check_timing::interval(&settings.metadata).is_some());
-        if !is_ephemeral && !has_interval {
-            return;
-        }
         for client in &clients(service) {
+            self.reselected.push((client.clone(), key.clone()));
             if is_ephemeral {
                 self.sync_target(now, registry, client, key);
             }
@@ -264,6 +282,12 @@ impl HealthChecks {
         self.follow_rules(now, registry);
     }
 
+    /// Selects the checks of all instances again, in this step and the next ones.
+    pub(super) fn reselect_all(&mut self, now: Millis, registry: &mut Registry) {
+        self.outdated.extend(registry.services.keys().map(|service| (service.clone(), self.rules.clone())));
+        self.follow_rules(now, registry);
+    }
+
     /// Makes as many targets follow the current rules as one step handles.
     pub(super) fn follow_rules(&mut self, now: Millis, registry: &mut Registry) {
         let mut handled = 0;
@@ -274,6 +298,10 @@ impl HealthChecks {
             for client in &clients(registry.view(&key)) {
                 let known = self.target_ids(registry, client, &key);
                 handled += known.len().max(1);
+                self.reselected.push((client.clone(), key.clone()));
+                if Arc::ptr_eq(&previous, &self.rules) {
+                    continue;
+                }
                 if client.is_ephemeral() {
                     self.sync_target(now, registry, client, &key);
                 }

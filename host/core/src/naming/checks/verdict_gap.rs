@@ -1,5 +1,6 @@
 //! The duration and cause of one target's lack of verdicts.
 
+use crate::check_state::NO_VERDICT_TIMEOUT;
 use crate::plugin::Verdict;
 use crate::time::Millis;
 
@@ -7,7 +8,7 @@ use crate::time::Millis;
 const MIN_PROBES: u64 = 3;
 const MIN_DURATION: Millis = Millis::from_secs(10);
 /// Time after which it is reported with fewer, as when its interval is long or its probe does not end.
-pub(super) const MAX_DURATION: Millis = Millis::from_secs(30);
+pub(super) const MAX_DURATION: Millis = NO_VERDICT_TIMEOUT;
 const MAX_MESSAGE_CHARS: usize = 400;
 /// Code of a call that was not made because of earlier failures, whose cause is more useful.
 const QUARANTINED: &str = "plugin.quarantined";

@@ -7,11 +7,16 @@ use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
 use crate::plugin::Verdict;
+use crate::roles;
 use crate::time::Millis;
 
 impl HealthChecks {
     /// Handles a target's timer. The next probe is scheduled from the start of this one.
     pub(super) fn probe_due(&mut self, now: Millis, registry: &Registry, id: TargetId) {
+        // An earlier timer has replaced this one.
+        if self.probes.get(id).is_some_and(|probe| probe.due > now) {
+            return;
+        }
         let Some(subject) = self.subject(registry, id) else { return };
         let check = self.resolve(subject);
         let has_no_check = check.checker.is_none();
@@ -103,6 +108,9 @@ impl HealthChecks {
         is_healthy: bool,
         check: &ResolvedCheck,
     ) {
+        if let Some(probe) = self.probes.get_mut(id) {
+            probe.follow_record(now, &subject.instance.check);
+        }
         self.probes.start(now, id, check.fingerprint(subject), is_healthy, &check.profile);
         self.schedule_next_probe(now, id, &check.profile);
         let Some(probe) = self.probes.get(id) else { return };
@@ -136,6 +144,7 @@ impl HealthChecks {
         }
         let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.saved_state();
+        let is_starting = probe.is_starting(now);
         let is_baseline = probe.save_state(report.state.take());
         self.track_gap(now, id, &report.verdict);
         if is_baseline {
@@ -149,12 +158,17 @@ impl HealthChecks {
             has_new_role = self.track_role(id, subject, &verdict);
         }
         let mut is_healthy = subject.is_healthy();
-        let transition = self.probes.finish(now, id, report, is_healthy, has_new_role, &check.profile);
+        let has_passed = verdict.outcome.is_pass() && !is_baseline;
+        let is_admitted = has_passed && subject.instance.check.awaits_readiness();
+        // A starting instance is treated like one that has failed before, so it stays pending.
+        let keeps_failing = verdict.outcome.is_failure() && (!is_healthy || (is_starting && !has_new_role));
+        let is_decisive = has_new_role || is_admitted;
+        let transition =
+            self.probes.finish(now, id, report, is_healthy && !keeps_failing, is_decisive, &check.profile);
         // During the probe, the target may have moved to another member, or checks may have been turned off.
         let decides_health = self.checks_here(id) && self.is_enabled(service);
         if decides_health {
             let is_cut_off = self.cut_off_since.is_some();
-            let keeps_failing = !is_healthy && verdict.outcome.is_failure();
             match transition {
                 // Nothing is proposed, but the facts that readers see here are masked accordingly.
                 _ if is_cut_off => is_healthy = transition.unwrap_or(is_healthy),
@@ -164,15 +178,21 @@ impl HealthChecks {
                     let is_doubtful = !healthy && !has_new_role;
                     let awaits_opinions =
                         is_doubtful && self.request_opinions(now, id, subject, &check, &state);
-                    if !awaits_opinions {
+                    if !awaits_opinions && self.change_health(id, subject, healthy, &verdict) {
                         is_healthy = healthy;
-                        self.change_health(subject, healthy, &verdict);
                     }
                 }
                 None if keeps_failing => self.review_failure(now, id, subject, &check, &state),
                 None => {}
             }
-            self.update_stamps(id, subject, &check);
+            if has_passed {
+                self.report_pass(id, subject, &check, roles::reported(&verdict).is_some());
+            } else if !verdict.outcome.is_failure() {
+                self.report_gap(now, id, subject);
+            } else if !subject.is_healthy() {
+                self.renew_failure(id, subject, &check);
+            }
+            self.update_witness(id, subject, &check);
             self.update_facts(id, subject, &check, is_healthy);
         } else {
             self.forget_probes(id);
@@ -180,8 +200,18 @@ impl HealthChecks {
         self.start_queued(now, registry);
     }
 
-    /// Logs and applies the change of health that `verdict` has caused.
-    fn change_health(&mut self, subject: Subject<'_>, healthy: bool, verdict: &Verdict) {
+    /// Proposes and logs the change of health that `verdict` has caused, and returns whether it did.
+    fn change_health(
+        &mut self,
+        id: TargetId,
+        subject: Subject<'_>,
+        healthy: bool,
+        verdict: &Verdict,
+    ) -> bool {
+        let reason = format!("{} {}", verdict.code, verdict.message);
+        if !self.set_health(id, subject, healthy, reason.trim()) {
+            return false;
+        }
         let service = subject.service.key;
         let address = subject.instance.address();
         tracing::info!(
@@ -192,8 +222,7 @@ impl HealthChecks {
             reason = verdict.message,
             "instance health changed"
         );
-        let reason = format!("{} {}", verdict.code, verdict.message);
-        self.set_health(subject, healthy, reason.trim());
+        true
     }
 }
 

@@ -100,8 +100,9 @@ impl Naming {
         holder.is_some_and(|(version, distro)| !distro.view.is_serving(version.node))
     }
 
+    /// Returns the version of a live publication, without its amendments.
     pub(in crate::naming) fn live_version(&self, key: &PublicationKey) -> Option<Version> {
-        let entry = self.distro.as_ref()?.ledger.get(key)?;
-        entry.removed.is_none().then_some(entry.version)
+        let Version { stamp, node, .. } = self.distro.as_ref()?.live_version(key)?;
+        Some(Version::new(stamp, node))
     }
 }

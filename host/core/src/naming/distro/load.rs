@@ -204,7 +204,7 @@ impl Naming {
             && let Some(key) = keys.next()
         {
             last = Some(key.clone());
-            if let Some(record) = record(&distro.ledger, &self.registry, key) {
+            if let Some(record) = record(now, (&distro.ledger, &distro.retained), &self.registry, key) {
                 weight += record.state.weight();
                 records.push(record);
             }

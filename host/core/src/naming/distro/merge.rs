@@ -5,6 +5,7 @@ use crate::cluster::{NodeId, PublicationKey, PublicationRecord, PublicationState
 use crate::ids::ClientId;
 use crate::instance::Instance;
 use crate::naming::Naming;
+use crate::naming::published::have_same_values;
 use crate::naming::registry::{ContactSource, LastContact, Publication};
 use crate::time::Millis;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ impl Naming {
     /// Applies the record if it is newer. If it is older, the sender gets the newer one.
     pub(super) fn merge(&mut self, now: Millis, from: NodeId, record: PublicationRecord) {
         let Some(distro) = &mut self.distro else { return };
-        let PublicationRecord { key, version, state, disconnected } = record;
+        let PublicationRecord { key, version, state, disconnected, retained_for } = record;
         if version.is_too_far_ahead(distro.wall_time(now)) {
             distro.counters.future_records += 1;
             tracing::error!(
@@ -42,7 +43,7 @@ impl Naming {
                 self.merge_removal(now, &key, version, RemovalReason::Disconnected);
             }
             PublicationState::Removed(reason) => self.merge_removal(now, &key, version, reason),
-            PublicationState::Live(instances) => self.merge_live(now, &key, version, instances),
+            PublicationState::Live(instances) => self.merge_live(now, &key, version, instances, retained_for),
         }
     }
 
@@ -76,6 +77,7 @@ impl Naming {
         key: &PublicationKey,
         version: Version,
         instances: Vec<Arc<Instance>>,
+        retained_for: Option<Millis>,
     ) {
         if !key.client.is_ephemeral() {
             return; // Distro does not replicate persistent data (N337).
@@ -89,7 +91,13 @@ impl Naming {
         let is_marked_silent = unhealthy && matches!(key.client, ClientId::Address { .. });
         let must_object = is_marked_silent && self.is_alive_locally(now, key);
         self.put_version(now, key, version, None);
+        if let Some((distro, remaining)) = self.distro.as_mut().zip(retained_for) {
+            distro.retained.insert(key.clone(), now + remaining);
+        }
         self.put_synced(now, key, version, instances, !unhealthy);
+        if self.distro.as_ref().is_some_and(|distro| distro.id == version.node) {
+            self.announce_retention(now, key);
+        }
         if must_object {
             self.registry.set_health(&key.client, &key.service, true);
             self.override_expiry(now, key);
@@ -124,15 +132,23 @@ impl Naming {
         now: Millis,
         key: &PublicationKey,
         version: Version,
-        instances: Vec<Arc<Instance>>,
+        mut instances: Vec<Arc<Instance>>,
         alive: bool,
     ) {
         let client = &key.client;
         let service = &key.service;
         self.arm_idle(now, client);
         self.inherit_overrides(service, &instances, false);
+        let is_batch = instances.len() > 1;
+        for instance in &mut instances {
+            let check = self.local_record(now, (client, service), instance, is_batch);
+            if check != instance.check {
+                Arc::make_mut(instance).check = check;
+            }
+        }
         let known = self.registry.publication(client, service);
-        let is_unchanged = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
+        let is_identical = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
+        let is_unchanged = known.as_ref().is_some_and(|known| have_same_values(&known.instances, &instances));
         let (target, beat_due) =
             known.as_ref().map(|known| (known.target, known.beat_due)).unwrap_or_default();
         let beat = known.map(|known| known.beat);
@@ -151,8 +167,11 @@ impl Naming {
             precedence: version.stamp,
             usage: None,
         };
+        if is_unchanged && !is_identical {
+            self.registry.before_record_change(service);
+        }
         let heartbeat_state = self.registry.publish(now, client, service, true, publication);
-        if !is_unchanged {
+        if !is_identical {
             self.checks.sync_target(now, &mut self.registry, client, service);
         }
         if !is_unchanged || self.registry.set_precedence(client, service, version.stamp) {

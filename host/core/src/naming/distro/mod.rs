@@ -3,6 +3,7 @@
 //! Every node accepts writes, versions them and sends them to all others at once. Not used on a standalone
 //! node.
 
+mod amendments;
 mod borrow;
 mod holders;
 mod inquiry;
@@ -65,6 +66,8 @@ pub(super) struct Distro {
     restart_grace_until: Option<Millis>,
     /// Publications whose holder announced its shutdown, with the end of their reconnect grace.
     closed: BTreeMap<PublicationKey, Millis>,
+    /// Publications whose holder has lost their connection, with the end of their reconnect grace.
+    retained: BTreeMap<PublicationKey, Millis>,
     scans: Scans,
     shutting_down: bool,
     counters: DistroCounters,
@@ -133,6 +136,7 @@ impl Distro {
             sweep_at: None,
             restart_grace_until: None,
             closed: BTreeMap::new(),
+            retained: BTreeMap::new(),
             scans: Scans::default(),
             shutting_down: false,
             counters: DistroCounters::default(),
@@ -144,7 +148,7 @@ impl Distro {
     /// in flight.
     fn write(&mut self, now: Millis, key: PublicationKey, origin: WriteOrigin, is_live: bool) -> Version {
         let version = match (origin == WriteOrigin::Node).then(|| self.ledger.get(&key)).flatten() {
-            Some(known) => Version { stamp: known.version.stamp.saturating_add(1), node: self.id },
+            Some(known) => Version::new(known.version.stamp.saturating_add(1), self.id),
             None => self.clock.next(now, self.wall_time(now)),
         };
         self.clock.observe(now, version);
@@ -162,7 +166,11 @@ impl Distro {
         version: Version,
         removed: Option<RemovalReason>,
     ) {
-        if self.ledger.put(now, key, version, removed) && removed.is_some() {
+        if !self.ledger.put(now, key, version, removed) {
+            return;
+        }
+        self.retained.remove(key);
+        if removed.is_some() {
             self.closed.remove(key);
         }
     }
@@ -234,6 +242,7 @@ impl Naming {
                 }
                 self.send(from, DistroMessage::Ack { seq });
             }
+            DistroMessage::Findings { updates, relay } => self.receive_findings(now, updates, relay),
             DistroMessage::Ack { seq } => self.handle_ack(from, seq),
             DistroMessage::Verify { writers } => self.handle_verify(from, &writers),
             DistroMessage::Differ { writer, buckets } => self.handle_differ(now, from, writer, &buckets),
@@ -374,7 +383,9 @@ impl Naming {
             let mut weight = 0;
             let ledger = &distro.ledger;
             let next = outbox.next_batch(now, |key| {
-                let Some(record) = record(ledger, registry, key) else { return true };
+                let Some(record) = record(now, (ledger, &distro.retained), registry, key) else {
+                    return true;
+                };
                 weight += record.state.weight();
                 let fits = records.is_empty() || (records.len() < MAX_RECORDS && weight <= MAX_INSTANCES);
                 if fits {
@@ -392,7 +403,8 @@ impl Naming {
 
 /// Returns the latest version of a publication, if it is still known.
 fn record(
-    ledger: &VersionLedger,
+    now: Millis,
+    (ledger, retained): (&VersionLedger, &BTreeMap<PublicationKey, Millis>),
     registry: &super::registry::Registry,
     key: &PublicationKey,
 ) -> Option<PublicationRecord> {
@@ -402,5 +414,6 @@ fn record(
         None => PublicationState::Live(registry.find(&key.client, &key.service)?.instances.to_vec()),
     };
     let disconnected = entry.removed == Some(RemovalReason::Disconnected);
-    Some(PublicationRecord { key: key.clone(), version: entry.version, state, disconnected })
+    let retained_for = retained.get(key).map(|until| until.since(now));
+    Some(PublicationRecord { key: key.clone(), version: entry.version, state, disconnected, retained_for })
 }

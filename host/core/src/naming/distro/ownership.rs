@@ -36,11 +36,15 @@ impl Naming {
         for peer in view.others.keys() {
             distro.outboxes.entry(*peer).or_default();
         }
+        let has_other_holders = distro.view.others != view.others;
         distro.view = view;
         distro.verify_at.get_or_insert(now + super::VERIFY_INTERVAL);
         distro.sweep_at.get_or_insert(now + SWEEP_INTERVAL);
         self.update_absent(now);
         self.update_ring(now);
+        if has_other_holders && self.checks.has_targets() {
+            self.review_connections(now);
+        }
     }
 
     /// Divides the clients among the serving members.

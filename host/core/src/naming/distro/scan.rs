@@ -30,6 +30,8 @@ pub(super) enum ScanJob {
     SuspectDuplicates,
     /// Removes up to `budget` connections that this node, the `writer`, had before its restart.
     RemoveRestarted { writer: NodeId, budget: usize },
+    /// Updates which connections are retained.
+    ReviewConnections,
     /// Takes over and hands over the HTTP clients whose owner differs from that in the `previous` ring.
     Reassign { previous: Ring },
 }
@@ -48,6 +50,7 @@ impl ScanJob {
             | Self::SuspectExpired { writer }
             | Self::RemoveRestarted { writer, .. } => node == *writer && is_connection,
             Self::SuspectDuplicates => is_connection && !view.is_serving(node),
+            Self::ReviewConnections => is_connection,
             Self::Reassign { .. } => !is_connection,
         }
     }
@@ -74,6 +77,11 @@ impl Scans {
 
     pub(super) fn has_reassignment(&self) -> bool {
         self.0.iter().any(|(job, _)| matches!(job, ScanJob::Reassign { .. }))
+    }
+
+    /// Returns whether a review of the connections has yet to start.
+    pub(super) fn has_queued_review(&self) -> bool {
+        self.0.iter().any(|scan| matches!(scan, (ScanJob::ReviewConnections, None)))
     }
 
     pub(super) fn has_cleanup(&self) -> bool {
@@ -138,7 +146,16 @@ impl Naming {
                 let Some(outbox) = distro.outboxes.get_mut(peer) else { return ControlFlow::Break(()) };
                 keys().filter(|key| !known.contains(*key)).for_each(|key| outbox.add(key.clone()));
             }
-            ScanJob::Close { until, .. } => distro.closed.extend(keys().map(|key| (key.clone(), *until))),
+            ScanJob::Close { until, .. } => {
+                distro.closed.extend(keys().map(|key| (key.clone(), *until)));
+                keys().for_each(|key| self.review_records(now, &key.client, &key.service));
+            }
+            ScanJob::ReviewConnections => {
+                for key in keys() {
+                    self.announce_retention(now, key);
+                    self.review_records(now, &key.client, &key.service);
+                }
+            }
             ScanJob::Reassign { previous } => self.reassign(now, previous, keys()),
             ScanJob::SuspectExpired { .. } => keys().for_each(|key| self.suspect_expired(now, key)),
             ScanJob::SuspectDuplicates => {

@@ -9,11 +9,13 @@
 //! - [`returns`] extends the time of retained instances, and [`source`] that of copied ones.
 
 mod origin;
+mod previous_release;
 mod replacement;
 mod returns;
 mod source;
 
-pub use origin::{InstanceOrigin, OriginKind, Origins, RetainedPublications};
+pub use origin::{InstanceOrigin, OriginKind, Origins};
+pub use previous_release::RetainedPublications;
 pub(super) use replacement::{MAX_REMOVALS_PER_ROUND, Suspicion};
 pub use source::{SOURCE_GRACE, SourceSilence};
 
@@ -58,19 +60,19 @@ impl Naming {
         for service in subscribed {
             self.unsubscribe(id, &service);
         }
-        for service in published {
+        for service in &published {
             // A node that resumes may override a removal before it sees that the connection has closed.
-            let beat = self.registry.publication(id, &service).map(|publication| publication.beat);
+            let beat = self.registry.publication(id, service).map(|publication| publication.beat);
             if beat.is_some_and(|beat| beat.source() == ContactSource::Assumed && now < beat.at() + grace) {
-                self.remove_retained(
-                    now,
-                    &PublicationKey::new(id, &service),
-                    "another member had removed it",
-                );
+                self.remove_retained(now, &PublicationKey::new(id, service), "another member had removed it");
             }
         }
         self.drop_empty_client(id);
         self.schedule_idle_check(now + grace, id);
+        for service in &published {
+            self.announce_retention(now, &PublicationKey::new(id, service));
+            self.review_records(now, id, service);
+        }
     }
 
     /// Returns whether the connection `id` waits for the end of its reconnect grace.

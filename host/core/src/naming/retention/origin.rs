@@ -37,7 +37,7 @@ pub struct InstanceOrigin {
     /// The registry that a copied instance comes from.
     pub source: Option<String>,
     /// Time until it is removed.
-    /// Null while its client or source keeps it listed, or if only another member knows.
+    /// Null while its client or source keeps it listed.
     pub remaining_millis: Option<u64>,
 }
 
@@ -59,46 +59,27 @@ impl Origins {
     pub fn of(&self, instance: &Instance) -> InstanceOrigin {
         self.0.get(&instance_key(instance)).cloned().unwrap_or(InstanceOrigin::REGISTERED)
     }
+
+    /// Returns whether an instance is about to be removed, unless its client or its source returns.
+    pub fn is_departing(&self, instance: &Instance) -> bool {
+        self.0.get(&instance_key(instance)).is_some_and(|origin| origin.remaining_millis.is_some())
+    }
 }
 
-/// Retained publications, with the time that each has left.
-pub type RetainedPublications = BTreeMap<PublicationKey, Millis>;
-
 impl Naming {
-    /// Returns the publications in `services` whose connections this member knows to be lost.
-    pub fn retained_publications(&self, now: Millis, services: &[ServiceKey]) -> RetainedPublications {
-        let mut retained = RetainedPublications::new();
-        for service in services {
-            let Some(entry) = self.registry.services.get(service) else { continue };
-            for (client, _) in entry.publications.iter() {
-                let key = PublicationKey::new(client, service);
-                if let Some(until) = self.retained_until(now, &key) {
-                    retained.insert(key, until.since(now));
-                }
-            }
-        }
-        retained
-    }
-
-    /// Returns the origins of the instances of `service`. Distro does not replicate which connections a
-    /// member retains, so those of another member count as registered while it serves.
+    /// Returns the origins of the instances of `service`.
     pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
-        self.origins_with(now, service, &RetainedPublications::new())
+        self.origins_by(now, service, |client| {
+            self.retained_until(now, &PublicationKey::new(client, service))
+        })
     }
 
-    /// Like [`Self::origins`], but also considers the publications that other members have `reported`.
-    pub fn origins_with(
+    pub(super) fn origins_by(
         &self,
         now: Millis,
         service: &ServiceKey,
-        reported: &RetainedPublications,
+        retained_until: impl Fn(&ClientId) -> Option<Millis>,
     ) -> Origins {
-        let retained_until = |client: &ClientId| {
-            let key = PublicationKey::new(client, service);
-            // This member knows best whether its own connections are open.
-            let remaining = reported.get(&key).filter(|_| self.is_remote_or_ended(client));
-            self.retained_until(now, &key).or(remaining.map(|remaining| now + *remaining))
-        };
         let last_known = &self.registry.last_known;
         let mut origins = BTreeMap::new();
         // In rising order of precedence.
@@ -125,11 +106,12 @@ impl Naming {
     }
 
     /// Returns until when a publication is retained, or `None` unless its connection is known to be lost.
-    pub(super) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
+    pub(in crate::naming) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         if matches!(key.client, ClientId::Connection(_)) && self.is_retained(&key.client) {
             return Some(self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace));
         }
-        self.orphan_deadline(now, key)
+        let announced = || Some(self.grace_end(self.distro.as_ref()?.retained_until(key)?));
+        self.orphan_deadline(now, key).or_else(announced)
     }
 
     fn origin_of_seed(&self, now: Millis, service: &ServiceKey, seed: &Seed) -> InstanceOrigin {

@@ -5,11 +5,11 @@ use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
 use crate::named_check::NamedCheck;
 use crate::scope::{Names, Scope};
 
-fn namespace() -> BindingScope {
+pub(super) fn namespace() -> BindingScope {
     BindingScope::of_namespace(web().namespace())
 }
 
-fn check(kind: &str) -> BoundCheck {
+pub(super) fn check(kind: &str) -> BoundCheck {
     let checker = CheckerSettings { kind: kind.into(), ..CheckerSettings::default() };
     BoundCheck {
         settings: ClusterSettings { checker, ..ClusterSettings::default() },
@@ -17,7 +17,7 @@ fn check(kind: &str) -> BoundCheck {
     }
 }
 
-fn connection(number: u16) -> ClientId {
+pub(super) fn connection(number: u16) -> ClientId {
     ClientId::Connection(number.to_string().into())
 }
 
@@ -31,7 +31,7 @@ fn node() -> TestNode {
 }
 
 impl TestNode {
-    fn bind(&mut self, scope: BindingScope, check: Option<BoundCheck>) {
+    pub(super) fn bind(&mut self, scope: BindingScope, check: Option<BoundCheck>) {
         self.propose(Command::BindCheck { scope: Box::new(scope), check: check.map(Box::new), evict: None });
     }
 
@@ -44,7 +44,7 @@ impl TestNode {
         });
     }
 
-    fn publish(&mut self, client: u16, instances: Vec<Instance>) {
+    pub(super) fn publish(&mut self, client: u16, instances: Vec<Instance>) {
         self.step(|naming, now| naming.batch_register(now, &connection(client), &web(), instances)).unwrap();
     }
 
@@ -54,12 +54,19 @@ impl TestNode {
     }
 
     /// Runs 40 s in which the probes of the `failing` ports fail. Returns the successive lists that clients get.
-    fn run_failing(&mut self, failing: &[u16]) -> Vec<Vec<u16>> {
+    pub(super) fn run_failing(&mut self, failing: &[u16]) -> Vec<Vec<u16>> {
+        self.run_probes(
+            40_000,
+            |port| if failing.contains(&port) { Outcome::Failed } else { Outcome::Passed },
+        )
+    }
+
+    pub(super) fn run_probes(&mut self, millis: u64, outcome: impl Fn(u16) -> Outcome) -> Vec<Vec<u16>> {
         let mut lists = vec![self.served()];
-        for _ in 0..400 {
+        for _ in 0..millis / 100 {
             self.run_to(self.now.0 + 100);
             while let Some(port) = self.probes.last().map(|(_, job)| job.target.port) {
-                self.report(if failing.contains(&port) { Outcome::Failed } else { Outcome::Passed });
+                self.report(outcome(port));
                 lists.push(self.served());
             }
         }
@@ -78,7 +85,7 @@ fn failed_instance_is_hidden_until_it_recovers() {
     assert_eq!(node.run_failing(&[]), [[1, 2]]);
     assert_eq!(node.rows.0.len(), 1, "a healthy service causes no writes");
     assert_eq!(node.run_failing(&[1]), [vec![1, 2], vec![2]]);
-    assert_eq!(*node.published[&web()].instances[1], at(2), "clients see no stamp");
+    assert!(node.published[&web()].instances[0].metadata.is_empty(), "clients see no stamp");
     assert_eq!(node.run_failing(&[]), [vec![2], vec![1, 2]]);
     assert!(node.naming.registry.overlays[&web()].values().all(|overlay| *overlay == Overlay::default()));
 }

@@ -19,9 +19,10 @@ impl TestNode {
     fn receive_from_peer(&mut self, client: &ClientId, port: u16) {
         let record = PublicationRecord {
             key: PublicationKey::new(client, &web()),
-            version: Version { stamp: 1, node: NodeId(2) },
+            version: Version::new(1, NodeId(2)),
             state: PublicationState::Live(vec![Arc::new(at(port))]),
             disconnected: false,
+            retained_for: None,
         };
         let sync = DistroMessage::Sync { seq: 1, records: vec![record] };
         self.step(|naming, now| naming.receive(now, NodeId(2), sync));

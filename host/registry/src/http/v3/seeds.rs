@@ -189,6 +189,7 @@ fn to_instance(seed: SeededInstance) -> Instance {
         enabled: seed.enabled.unwrap_or(true),
         metadata: seed.metadata.unwrap_or_default(),
         id: seed.instance_id.filter(|id| !id.is_empty()).map(Into::into),
+        check: Default::default(),
         ..Instance::new(seed.ip.trim(), seed.port)
     }
 }

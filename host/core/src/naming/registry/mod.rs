@@ -1,5 +1,7 @@
 //! Publications and subscriptions, indexed by service and by client.
 
+mod records;
+
 use super::client_map::{ClientMap, shrink};
 use super::draft::{ListDraft, Overlays};
 use super::effect::{Subscription, TargetId};
@@ -10,6 +12,7 @@ use super::published::PublishedInstances;
 use super::quota::{QuotaResource, Usage, UsageTable};
 use super::service_set::ServiceSet;
 use super::snapshot::{CheckNotes, ServiceSnapshot};
+use crate::check_state::CheckRecord;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::service::ServiceMetadata;
@@ -322,6 +325,10 @@ pub(super) struct Registry {
     /// The first instance of the service that was last empty.
     /// Frameworks give all their services the same metadata.
     latest_first: Option<Arc<Instance>>,
+    /// The services whose check records have changed, and whether their lists depended on those before.
+    pub changed_records: BTreeMap<ServiceKey, bool>,
+    /// The check records that were last made, newest first.
+    recent_records: [CheckRecord; 4],
 }
 
 /// The state of one service, looked up once. Its stored rows may outlive it.

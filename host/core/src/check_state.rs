@@ -1,0 +1,303 @@
+//! The state of an instance's health check, which all members know. `host/README.md` has the steps.
+
+use crate::ids::{ClientId, ServiceKey};
+use crate::time::Millis;
+use arcstr::ArcStr;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::ops::{Deref, Not};
+use std::sync::Arc;
+
+/// The time from its first probe in which a newcomer under `--readiness` stays pending despite failures.
+pub const STARTUP_PERIOD: Millis = Millis::from_secs(120);
+/// The interval of its probes in that time.
+pub const STARTUP_INTERVAL: Millis = Millis::from_secs(1);
+/// The time without a verdict after which a newcomer is listed, and an earlier pass no longer counts.
+pub const NO_VERDICT_TIMEOUT: Millis = Millis::from_secs(30);
+
+/// The state of a checked instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckState {
+    /// This registration has yet to pass its current check, or the check has stopped giving verdicts.
+    Pending,
+    /// It has passed, and has no committed failure.
+    Passing,
+    /// A failure is committed.
+    Failing,
+    /// A state of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
+}
+
+/// The last two revisions of a check that gave an instance the same verdict, newest first.
+///
+/// After a check has changed, its instances get new verdicts one by one. The older revision keeps a failure
+/// comparable with the passes meanwhile.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Revisions(ArcStr);
+
+impl Revisions {
+    /// No revision.
+    pub const NONE: Self = Self(ArcStr::new());
+
+    /// Reads revisions that are separated by a space.
+    pub(crate) fn parse(text: &str) -> Self {
+        Self(text.into())
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.split_ascii_whitespace()
+    }
+
+    pub(crate) fn newest(&self) -> Option<&str> {
+        self.iter().next()
+    }
+
+    /// Returns the revisions after the same verdict by `revision`.
+    pub(crate) fn followed_by(&self, revision: &ArcStr) -> Self {
+        match self.newest() {
+            None => Self(revision.clone()),
+            Some(newest) if newest == revision.as_str() => self.clone(),
+            Some(newest) => Self(format!("{revision} {newest}").into()),
+        }
+    }
+}
+
+/// The check that probes an instance.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Coverage {
+    /// Changes whenever earlier verdicts say nothing about the check.
+    pub revision: ArcStr,
+    pub readiness: bool,
+    /// The binding's default for the service; 0 if it has none.
+    pub protect_threshold: f32,
+}
+
+/// The check that covered an address which was not listed when it registered.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Newcomer {
+    pub revision: ArcStr,
+    pub readiness: bool,
+}
+
+/// Whether the client of an instance is there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Live,
+    /// Its connection is lost.
+    Retained,
+    /// It comes from a saved list.
+    Saved,
+}
+
+/// The part of [`CheckDetails`] that each member derives by itself.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LocalDetails {
+    /// `None` if nothing probes the instance, and while a member runs the previous release.
+    pub coverage: Option<Coverage>,
+    pub presence: Presence,
+    /// Whether the overlay of a listed instance has a failure.
+    pub has_failed: bool,
+    /// Whether it would be unhealthy even without that failure.
+    pub is_reported_down: bool,
+}
+
+impl LocalDetails {
+    pub(crate) const NONE: Self =
+        Self { coverage: None, presence: Presence::Live, has_failed: false, is_reported_down: false };
+}
+
+/// The content of a [`CheckRecord`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CheckDetails {
+    /// Includes the passes of the registration that this one has replaced.
+    #[serde(skip_serializing_if = "Revisions::is_empty")]
+    pub(crate) passed: Revisions,
+    /// Empty unless its failure may hide the instance.
+    #[serde(skip_serializing_if = "Revisions::is_empty")]
+    pub(crate) failed: Revisions,
+    /// Set until its first pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) newcomer: Option<Newcomer>,
+    /// Identifies a registration until it passes, so that a probe of its predecessor does not count for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) registration: Option<u64>,
+    /// Whether it has passed with a role, so that its service may have a primary.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_role: bool,
+    /// Whether its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_unverified: bool,
+    #[serde(skip)]
+    pub(crate) local: LocalDetails,
+}
+
+static NO_DETAILS: CheckDetails = CheckDetails {
+    passed: Revisions::NONE,
+    failed: Revisions::NONE,
+    newcomer: None,
+    registration: None,
+    has_role: false,
+    is_unverified: false,
+    local: LocalDetails::NONE,
+};
+
+impl Default for CheckDetails {
+    fn default() -> Self {
+        NO_DETAILS.clone()
+    }
+}
+
+impl CheckDetails {
+    /// Returns the revision of the check that covers the instance.
+    pub(crate) fn revision(&self) -> Option<&str> {
+        Some(&self.local.coverage.as_ref()?.revision)
+    }
+
+    /// Returns whether this registration, or one that it has replaced, passes the current check.
+    pub(crate) fn has_current_pass(&self) -> bool {
+        !self.is_unverified && self.revision().is_some_and(|revision| self.passed.newest() == Some(revision))
+    }
+
+    /// Returns whether this registration itself passes the current check.
+    pub(crate) fn has_fresh_pass(&self) -> bool {
+        self.registration.is_none() && self.has_current_pass()
+    }
+
+    /// Returns whether a check covers the instance, and has done so since it arrived without ever passing.
+    pub fn is_newcomer(&self) -> bool {
+        self.newcomer.is_some() && self.local.coverage.is_some()
+    }
+
+    /// Returns whether it is a newcomer whose check had `--readiness` when it arrived, and still has.
+    pub fn awaits_readiness(&self) -> bool {
+        self.newcomer.as_ref().is_some_and(|newcomer| newcomer.readiness)
+            && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness)
+    }
+
+    /// Returns whether its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
+    pub fn lacks_verdicts(&self) -> bool {
+        self.is_unverified && self.local.coverage.is_some()
+    }
+
+    pub(crate) fn is_retained(&self) -> bool {
+        self.local.presence != Presence::Live
+    }
+}
+
+/// The results of an instance's check. They are stored and replicated with it, and clients never see them.
+/// An unchecked instance has no allocation.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CheckRecord(Option<Arc<CheckDetails>>);
+
+impl CheckRecord {
+    /// Returns a copy with the changes of `edit`.
+    pub(crate) fn with(&self, edit: impl FnOnce(&mut CheckDetails)) -> Self {
+        let mut details = CheckDetails::clone(self);
+        edit(&mut details);
+        if details == **self { self.clone() } else { details.into() }
+    }
+
+    /// Returns the part that is stored and replicated.
+    pub(crate) fn stored(&self) -> Self {
+        self.with(|details| details.local = LocalDetails::NONE)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(crate) fn has_nothing_stored(&self) -> bool {
+        self.is_empty() || self.stored().is_empty()
+    }
+
+    /// Returns the record after `update`, which is ignored if it is about an earlier registration.
+    pub(crate) fn updated(&self, update: &CheckUpdate) -> Self {
+        self.with(|details| match &update.finding {
+            _ if details.registration != update.registration => {}
+            Finding::Passed { revision, has_role } => {
+                details.passed = details.passed.followed_by(revision);
+                details.has_role = *has_role;
+                details.newcomer = None;
+                details.registration = None;
+                details.is_unverified = false;
+            }
+            Finding::NoVerdict => details.is_unverified = true,
+            Finding::StillFailing(revisions) => details.failed = revisions.clone(),
+            Finding::Recovered => {}
+        })
+    }
+}
+
+impl Deref for CheckRecord {
+    type Target = CheckDetails;
+
+    fn deref(&self) -> &CheckDetails {
+        self.0.as_deref().unwrap_or(&NO_DETAILS)
+    }
+}
+
+impl From<CheckDetails> for CheckRecord {
+    fn from(details: CheckDetails) -> Self {
+        Self((details != NO_DETAILS).then(|| Arc::new(details)))
+    }
+}
+
+impl Serialize for CheckRecord {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        CheckDetails::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for CheckRecord {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        CheckDetails::deserialize(deserializer).map(Self::from)
+    }
+}
+
+/// A result that differs from an instance's [`CheckRecord`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Finding {
+    /// It has passed.
+    Passed {
+        /// The revision of the check.
+        revision: ArcStr,
+        /// Whether the verdict reports a role.
+        has_role: bool,
+    },
+    /// Its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
+    NoVerdict,
+    /// A persistent instance fails its changed check too.
+    StillFailing(Revisions),
+    /// An instance that seems retained has passed often enough to recover. Its holder may know better.
+    Recovered,
+}
+
+/// A finding on its way from the probing member to the instance's holder, or to its row.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CheckUpdate {
+    /// The service.
+    pub service: ServiceKey,
+    /// The client that has registered the instance.
+    pub client: ClientId,
+    /// The index of the instance in that client's publication.
+    pub position: usize,
+    /// Its `ip:port:cluster`.
+    pub metadata_id: String,
+    /// The registration that had yet to pass when the probe started.
+    pub registration: Option<u64>,
+    /// The result.
+    pub finding: Finding,
+}

@@ -1,0 +1,308 @@
+//! Decides which instances get calls, and why the others do not.
+//!
+//! Queries, pushes, DNS, filters, `explain` and drains all use these steps, in this order:
+//!
+//! 1. Leave out other service clusters, and disabled instances.
+//! 2. Hold back newcomers, while a passing instance is left.
+//! 3. Spare the failing instances that no passing one replaces, which shows them as healthy.
+//! 4. Apply the protection threshold.
+//! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
+
+use super::instances::InstanceList;
+use super::query::{
+    ClusterFilter, ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace,
+    ThresholdCheck,
+};
+use super::snapshot::{ServiceSnapshot, Substitutes};
+use crate::check_binding::ALLOW_EMPTY_STAMP;
+use crate::check_state::CheckState;
+use crate::facts;
+use crate::instance::Instance;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub(super) fn takes_calls(instance: &Instance) -> bool {
+    instance.healthy && instance.enabled && instance.weight > 0.0
+}
+
+/// Returns the protocol that an instance has registered. An application may register its web port and its
+/// Dubbo port under one name, and a consumer can use only one of them. So neither replaces the other.
+pub(super) fn protocol(instance: &Instance) -> &str {
+    let is_dubbo_application = || instance.metadata.iter().any(|(key, _)| key.starts_with("dubbo."));
+    instance.metadata.get("protocol").unwrap_or_else(|| if is_dubbo_application() { "dubbo" } else { "" })
+}
+
+/// Returns whether an instance fails a check that omits its failures. Dubbo and most Go frameworks call
+/// whatever is listed, healthy or not.
+fn has_hiding_failure(instance: &Instance) -> bool {
+    !instance.healthy && !instance.check.failed.is_empty()
+}
+
+/// The passes of the instances of one protocol that take calls.
+#[derive(Default)]
+struct ProtocolPasses<'a> {
+    revisions: BTreeSet<&'a str>,
+    /// Without those of retained instances.
+    live_revisions: BTreeSet<&'a str>,
+    /// Whether one has passed the check that it has now.
+    has_current: bool,
+    may_have_primary: bool,
+}
+
+/// The passes in a list, by protocol.
+struct Passes<'a>(BTreeMap<&'a str, ProtocolPasses<'a>>);
+
+impl<'a> Passes<'a> {
+    fn new(service: &ServiceSnapshot, instances: impl Iterator<Item = &'a Arc<Instance>>) -> Self {
+        let stored = service.metadata.as_ref();
+        let has_single_primary =
+            stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
+        let mut all = BTreeMap::<_, ProtocolPasses<'_>>::new();
+        for instance in instances.filter(|one| takes_calls(one) && !one.check.awaits_readiness()) {
+            let check = &instance.check;
+            let passes = all.entry(protocol(instance)).or_default();
+            passes.may_have_primary |= has_single_primary || check.has_role;
+            if check.is_unverified {
+                continue;
+            }
+            passes.has_current |= check.has_current_pass();
+            passes.revisions.extend(check.passed.iter());
+            if !check.is_retained() {
+                passes.live_revisions.extend(check.passed.iter());
+            }
+        }
+        Self(all)
+    }
+
+    /// Returns whether an instance that awaits readiness gets no calls.
+    fn hold_back(&self, instance: &Instance) -> bool {
+        let check = &instance.check;
+        let Some((passes, newcomer)) = self.0.get(protocol(instance)).zip(check.newcomer.as_ref()) else {
+            return false;
+        };
+        // Without a pass, its role is not known.
+        if passes.may_have_primary {
+            return true;
+        }
+        if check.is_unverified && instance.healthy {
+            return false;
+        }
+        // One that arrived under a wrong check has been getting calls, and the undo must not end that.
+        let has_same_check = check.revision() == Some(&newcomer.revision);
+        (has_same_check && !passes.live_revisions.is_empty())
+            || passes.live_revisions.contains(&*newcomer.revision)
+    }
+
+    /// Returns whether a failing instance has a replacement. Only a pass of the same revision shows that the
+    /// check is right, but any pass is better than a newcomer that has never had one.
+    fn replace(&self, failing: &Instance) -> bool {
+        let check = &failing.check;
+        let Some(passes) = self.0.get(protocol(failing)) else { return false };
+        let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
+        (is_newcomer && passes.has_current) || check.failed.iter().any(|one| passes.revisions.contains(one))
+    }
+
+    fn spare(&self, failing: &Instance) -> bool {
+        let has_other_cause = failing.check.local.is_reported_down || failing.has_rejected_role();
+        let may_empty_service = failing.check.failed.newest() == Some(ALLOW_EMPTY_STAMP);
+        !has_other_cause && !may_empty_service && !self.replace(failing)
+    }
+}
+
+/// The result of all steps for one query.
+struct Decision<'a> {
+    /// Every instance of the snapshot as the query shows it, and the step that excludes it.
+    instances: Vec<(&'a Arc<Instance>, Option<ExclusionStep>)>,
+    threshold: Option<ThresholdCheck>,
+}
+
+impl ServiceSnapshot {
+    /// Returns the results of the steps that do not depend on the query.
+    /// The first reader computes them, so a change costs the naming loop nothing here.
+    fn substitutes(&self) -> Option<&Substitutes> {
+        let compute = || {
+            let passes = LazyCell::new(|| Passes::new(self, self.instances.iter()));
+            let copies = |healthy: bool, is_selected: &dyn Fn(&Instance) -> bool| -> InstanceList {
+                let selected = self.instances.iter().filter(|one| is_selected(one));
+                selected.map(|one| Arc::new(Instance { healthy, ..Instance::clone(one) })).collect()
+            };
+            let spared = copies(true, &|one| has_hiding_failure(one) && passes.spare(one));
+            let held_back = copies(false, &|one| one.check.awaits_readiness() && passes.hold_back(one));
+            let coverages = self.instances.iter().filter_map(|one| one.check.local.coverage.as_ref());
+            let bound_threshold = coverages.map(|coverage| coverage.protect_threshold).fold(0.0, f32::max);
+            let has_any = !spared.is_empty() || !held_back.is_empty() || bound_threshold > 0.0;
+            has_any.then(|| Box::new(Substitutes { spared, held_back, bound_threshold }))
+        };
+        self.checks.substitutes.get_or_init(compute).as_deref()
+    }
+
+    fn spared(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+        self.substitutes()?.spared.get(instance.sort_key())
+    }
+
+    fn held_back(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+        self.substitutes()?.held_back.get(instance.sort_key())
+    }
+
+    /// Returns an unhealthy copy of an instance that is held back, or a healthy copy of one that is spared.
+    pub(super) fn substitute(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+        self.held_back(instance).or_else(|| self.spared(instance))
+    }
+
+    /// Returns whether clients get an unhealthy instance as healthy, because its check must not
+    /// empty the service.
+    pub fn is_spared(&self, instance: &Instance) -> bool {
+        self.substitute(instance).is_some_and(|shown| shown.healthy)
+    }
+
+    /// Returns whether a query for all service clusters leaves out an instance until its first pass.
+    pub fn is_held_back(&self, instance: &Instance) -> bool {
+        self.held_back(instance).is_some()
+    }
+
+    /// Returns all instances, for readers that omit none. Spared ones are healthy, and held-back ones are
+    /// unhealthy. The protection threshold is not applied.
+    pub fn served(&self) -> impl Iterator<Item = &Arc<Instance>> {
+        self.instances.iter().map(|instance| self.substitute(instance).unwrap_or(instance))
+    }
+
+    /// Returns the service's own protection threshold if it is above 0, or else the highest of its bindings.
+    /// Returns `None` without stored metadata (N111) and without such a binding.
+    pub fn protect_threshold(&self) -> Option<f32> {
+        let own = self.metadata.as_ref().map(|stored| stored.protect_threshold.max(0.0));
+        let bound = self.substitutes().map(|substitutes| substitutes.bound_threshold);
+        own.into_iter().chain(bound).find(|threshold| *threshold > 0.0).or(own)
+    }
+
+    fn decide(&self, query: &InstanceQuery<'_>) -> Decision<'_> {
+        let clusters = ClusterFilter::parse(query.clusters);
+        let requested = || self.instances.iter().filter(|one| clusters.contains(&one.cluster));
+        let passes = LazyCell::new(|| Passes::new(self, requested()));
+        let mut instances = Vec::with_capacity(self.instances.len());
+        let mut healthy = 0;
+        let mut total = 0;
+        for instance in &self.instances {
+            let shown = if instance.healthy { instance } else { self.spared(instance).unwrap_or(instance) };
+            let exclusion = if !clusters.contains(&instance.cluster) {
+                Some(ExclusionStep::ClusterFilter)
+            } else if query.enabled_only && !instance.enabled {
+                Some(ExclusionStep::Disabled)
+            } else if instance.check.awaits_readiness() && passes.hold_back(instance) {
+                Some(ExclusionStep::HeldBack)
+            } else if query.healthy_only && !shown.healthy {
+                Some(ExclusionStep::Unhealthy)
+            } else {
+                healthy += usize::from(shown.healthy);
+                total += usize::from(!shown.has_rejected_role());
+                None
+            };
+            instances.push((shown, exclusion));
+        }
+        let threshold = self.threshold_for(healthy, total, query.protection);
+        let is_protected = threshold.is_some_and(|threshold| threshold.reached);
+        for (shown, exclusion) in &mut instances {
+            if query.enabled_only && has_hiding_failure(shown) && !shown.is_shown_healthy(is_protected) {
+                exclusion.get_or_insert(ExclusionStep::Failing);
+            }
+        }
+        Decision { instances, threshold }
+    }
+
+    /// Returns the instances that match `query`.
+    pub fn select(&self, query: &InstanceQuery<'_>) -> QueryResult {
+        let Decision { instances, threshold } = self.decide(query);
+        let listed = instances.into_iter().filter(|(_, exclusion)| exclusion.is_none());
+        QueryResult {
+            instances: listed.map(|(instance, _)| instance.clone()).collect(),
+            protected: threshold.is_some_and(|threshold| threshold.reached),
+        }
+    }
+
+    /// Explains the result of [`Self::select`].
+    pub fn trace(&self, query: &InstanceQuery<'_>) -> QueryTrace {
+        let Decision { instances, threshold } = self.decide(query);
+        QueryTrace { exclusions: instances.into_iter().map(|(_, exclusion)| exclusion).collect(), threshold }
+    }
+
+    /// Returns the list that a push filter gets for `query`. It has the failing instances, or the filter
+    /// would take the last survivor of a zone for a healthy zone.
+    pub fn filter_input(&self, query: &InstanceQuery<'_>) -> FilterInput {
+        let mut input = FilterInput::default();
+        for (instance, exclusion) in self.decide(query).instances {
+            if matches!(exclusion, None | Some(ExclusionStep::Failing)) {
+                input.push(instance.clone(), exclusion.is_some());
+            }
+        }
+        input
+    }
+
+    /// Evaluates the protection threshold. Returns `None` without one, without instances (N113), or if
+    /// protection is off.
+    pub(super) fn threshold_for(
+        &self,
+        healthy: usize,
+        total: usize,
+        mode: Protection,
+    ) -> Option<ThresholdCheck> {
+        let threshold = self.protect_threshold().filter(|_| total > 0)?;
+        #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
+        let ratio = healthy as f32 / total as f32;
+        let reached = match mode {
+            Protection::Nacos => ratio <= threshold,
+            Protection::Strict => threshold > 0.0 && ratio < threshold,
+            Protection::Off => return None,
+        };
+        Some(ThresholdCheck { threshold, healthy, total, reached })
+    }
+
+    /// Returns the instances that could take over the calls of drained ones.
+    /// `is_leaving` selects the instances that are being drained, and those that depart anyway.
+    pub fn replacements(&self, is_leaving: impl Fn(&Instance) -> bool) -> Replacements {
+        let mut counts = BTreeMap::new();
+        for (instance, shown) in self.instances.iter().zip(self.served()) {
+            if takes_calls(shown) && !is_leaving(instance) {
+                *counts.entry((protocol(instance).to_owned(), Evidence::of(instance))).or_default() += 1;
+            }
+        }
+        Replacements(counts)
+    }
+}
+
+/// The reason to believe that an instance works, weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    /// It fails, or is a newcomer that has never passed.
+    None,
+    /// It was in service before its check or its registration changed.
+    Assumed,
+    /// It passes, or is healthy and has no check.
+    Confirmed,
+}
+
+impl Evidence {
+    fn of(instance: &Instance) -> Self {
+        if !instance.healthy || instance.check.is_newcomer() {
+            Self::None
+        } else if instance.check_state() == Some(CheckState::Pending) {
+            Self::Assumed
+        } else {
+            Self::Confirmed
+        }
+    }
+}
+
+/// The instances that keep getting calls after a drain.
+#[derive(Debug)]
+pub struct Replacements(BTreeMap<(String, Evidence), usize>);
+
+impl Replacements {
+    /// Returns the number of instances that replace `drained`: they have its protocol, and are at least as
+    /// likely to work. So a deployment can go on under a check that no instance passes.
+    pub fn count_for(&self, drained: &Instance) -> usize {
+        let has_passed = drained.healthy && !drained.check.passed.is_empty();
+        let needed = if has_passed { Evidence::Confirmed } else { Evidence::of(drained) };
+        let key = |evidence| (protocol(drained).to_owned(), evidence);
+        self.0.range(key(needed)..=key(Evidence::Confirmed)).map(|(_, count)| count).sum()
+    }
+}

@@ -1,0 +1,120 @@
+//! Reports the verdicts that differ from an instance's [record](crate::check_state::CheckRecord).
+//!
+//! Every verdict is compared with the replicated state. So a steady instance causes no writes, and the next
+//! probe repeats a write that was lost.
+
+use super::{HealthChecks, ResolvedCheck, Subject};
+use crate::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
+use crate::instance::KEY_FAILED_BINDING;
+use crate::naming::TargetId;
+use crate::persist::MetadataEdit;
+use crate::time::Millis;
+
+impl HealthChecks {
+    /// Returns the findings about ephemeral instances since the last call.
+    pub(in crate::naming) fn take_updates(&mut self) -> Vec<CheckUpdate> {
+        std::mem::take(&mut self.updates)
+    }
+
+    fn report(&mut self, id: TargetId, subject: Subject<'_>, finding: Finding) {
+        let Some(probe) = self.probes.get(id).filter(|_| !self.has_older_member()) else { return };
+        let is_from_probe = matches!(finding, Finding::Passed { .. });
+        let update = CheckUpdate {
+            service: probe.service.clone(),
+            client: probe.client.clone(),
+            position: probe.position,
+            metadata_id: subject.instance.metadata_id(),
+            registration: if is_from_probe {
+                probe.registration
+            } else {
+                subject.instance.check.registration
+            },
+            finding,
+        };
+        if subject.instance.ephemeral { self.updates.push(update) } else { self.proposals.record(update) }
+    }
+
+    /// Reports a pass, unless the record has it. A committed failure still wins.
+    pub(super) fn report_pass(
+        &mut self,
+        id: TargetId,
+        subject: Subject<'_>,
+        check: &ResolvedCheck,
+        has_role: bool,
+    ) {
+        if !subject.instance.check.has_fresh_pass() {
+            self.report(id, subject, Finding::Passed { revision: check.coverage.revision.clone(), has_role });
+        }
+    }
+
+    /// Reports a lasting lack of verdicts, if that lists a newcomer or ends a pass.
+    /// A pass outlasts probes that are merely late, so that a busy member changes no list.
+    pub(super) fn report_gap(&mut self, now: Millis, id: TargetId, subject: Subject<'_>) {
+        let Some(probe) = self.probes.get(id).filter(|_| self.checks_here(id)) else { return };
+        let Some(gap) = probe.gap.as_ref().filter(|gap| now.since(gap.since) >= NO_VERDICT_TIMEOUT) else {
+            return;
+        };
+        let record = &subject.instance.check;
+        let lists_newcomer = record.awaits_readiness() && !probe.has_had_verdict;
+        let ends_pass = !record.passed.is_empty() && gap.count > 0;
+        if !record.is_unverified && (lists_newcomer || ends_pass) {
+            self.report(id, subject, Finding::NoVerdict);
+        }
+    }
+
+    /// Proposes a health transition that the check of an instance has found, and returns whether it did.
+    /// Another process may answer at the address of a retained instance, so its holder decides on a recovery.
+    pub(super) fn set_health(
+        &mut self,
+        id: TargetId,
+        subject: Subject<'_>,
+        healthy: bool,
+        reason: &str,
+    ) -> bool {
+        if healthy && subject.instance.check.is_retained() {
+            self.report(id, subject, Finding::Recovered);
+            return false;
+        }
+        let check = self.resolve(subject);
+        self.proposals.set_health(subject, healthy, reason, check.failure_stamp(subject).map(|one| &**one));
+        true
+    }
+
+    /// Proposes the recovery that another member has found, for a client that is connected to this one.
+    pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>) {
+        if !subject.is_healthy() {
+            self.proposals.set_health(subject, true, "host.relayed the check passes on another member", None);
+        }
+    }
+
+    /// Adds the current revision to the failure of an instance that has failed again.
+    pub(super) fn renew_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
+        let stamp = check.failure_stamp(subject);
+        let stored = if subject.instance.ephemeral {
+            subject.stamp(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default()
+        } else {
+            subject.instance.check.failed.clone()
+        };
+        if stored.newest() == stamp.map(|stamp| &**stamp) {
+            return;
+        }
+        // The previous release reads one revision.
+        let earlier = if self.has_older_member() { Revisions::NONE } else { stored };
+        let revisions = stamp.map(|stamp| earlier.followed_by(stamp));
+        if subject.instance.ephemeral {
+            self.stamp(subject, KEY_FAILED_BINDING, revisions.as_ref().map(Revisions::as_str));
+        } else {
+            self.report(id, subject, Finding::StillFailing(revisions.unwrap_or_default()));
+        }
+    }
+
+    /// Proposes to store or remove the overlay's value under `key`, unless that changes nothing.
+    pub(super) fn stamp(&mut self, subject: Subject<'_>, key: &str, stamp: Option<&str>) {
+        let edit = match stamp {
+            _ if subject.stamp(key) == stamp => return,
+            Some(stamp) => MetadataEdit::Put([(key, stamp)].into_iter().collect()),
+            None => MetadataEdit::Remove(vec![key.into()]),
+        };
+        self.proposals.edit_overlay(subject, edit, None);
+    }
+}

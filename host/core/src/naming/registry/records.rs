@@ -1,0 +1,66 @@
+//! Reads and replaces the check records of published instances.
+
+use super::Registry;
+use crate::check_state::CheckRecord;
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::Instance;
+use std::sync::Arc;
+
+impl Registry {
+    /// Returns the listed instance that a registration of `instance` replaces.
+    pub(in crate::naming) fn find_listed(
+        &self,
+        key: &ServiceKey,
+        instance: &Instance,
+    ) -> Option<&Arc<Instance>> {
+        let list = self.services.get(key).and_then(|service| {
+            let published = service.snapshot.as_ref().map(|snapshot| &snapshot.instances);
+            service.draft.as_ref().map(|draft| &draft.instances).or(published)
+        });
+        match list {
+            Some(list) => list.get(instance.sort_key()),
+            None => self.last_known.instances(key).find(|known| known.sort_key() == instance.sort_key()),
+        }
+    }
+
+    /// Returns an equal record that is in use, if there is a recent one. Most instances have the same.
+    pub(in crate::naming) fn share_record(&mut self, record: CheckRecord) -> CheckRecord {
+        if let Some(known) = self.recent_records.iter().find(|known| **known == record) {
+            return known.clone();
+        }
+        if record.registration.is_none() {
+            self.recent_records.rotate_right(1);
+            self.recent_records[0] = record.clone();
+        }
+        record
+    }
+
+    /// Returns `false` if it is certain that clients get the same list whatever the check records say.
+    pub(in crate::naming) fn depends_on_records(&self, key: &ServiceKey) -> bool {
+        let draft = self.services.get(key).and_then(|service| service.draft.as_ref());
+        draft.is_none_or(|draft| draft.dependents > 0)
+    }
+
+    /// Notes that check records of a service are about to change.
+    pub(in crate::naming) fn before_record_change(&mut self, key: &ServiceKey) {
+        let is_sensitive = self.depends_on_records(key);
+        *self.changed_records.entry(key.clone()).or_default() |= is_sensitive;
+    }
+
+    /// Sets the record of the instance at `position` in a publication, and returns whether it has changed.
+    pub(in crate::naming) fn set_record(
+        &mut self,
+        client: &ClientId,
+        key: &ServiceKey,
+        position: usize,
+        check: CheckRecord,
+    ) -> bool {
+        let slot = self.publication(client, key).and_then(|one| one.instances.get_mut(position));
+        let Some(slot) = slot.filter(|instance| instance.check != check) else { return false };
+        let new = Arc::new(Instance { check, ..Instance::clone(slot) });
+        let previous = std::mem::replace(slot, new.clone());
+        self.before_record_change(key);
+        self.update_draft(key, &[previous], &[new]);
+        true
+    }
+}

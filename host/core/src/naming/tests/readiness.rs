@@ -1,0 +1,281 @@
+//! Check states during deployments: newcomers, replacements, drains and events.
+
+use super::bindings::{check, connection, namespace};
+use super::*;
+use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
+use crate::check_state::CheckState::{self, Failing, Passing, Pending};
+use crate::events::{EventKind, HealthHistory, ServiceTracker, ServiceUpdate};
+
+const CLIENT: InstanceQuery<'static> =
+    InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Nacos };
+
+fn readiness(kind: &str) -> BoundCheck {
+    BoundCheck { readiness: true, ..check(kind) }
+}
+
+/// Returns a node on which the instances 1 and 2 pass `check`.
+fn node(check: BoundCheck) -> TestNode {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(namespace(), Some(check));
+    node.publish(1, vec![at(1)]);
+    node.publish(2, vec![at(2)]);
+    node.run_failing(&[]);
+    node
+}
+
+impl TestNode {
+    fn instance(&self, port: u16) -> &Instance {
+        self.published[&web()].instances.iter().find(|one| one.port == port).unwrap()
+    }
+
+    fn state(&self, port: u16) -> CheckState {
+        self.instance(port).check_state().unwrap()
+    }
+
+    fn ports(&self, query: &InstanceQuery<'_>) -> Vec<u16> {
+        self.published[&web()].select(query).instances.iter().map(|one| one.port).collect()
+    }
+
+    fn may_drain(&self, ports: &[u16]) -> bool {
+        let origins = self.naming.origins(self.now, &web());
+        let is_leaving = |one: &Instance| ports.contains(&one.port) || origins.is_departing(one);
+        let replacements = self.published[&web()].replacements(is_leaving);
+        ports.iter().all(|port| replacements.count_for(self.instance(*port)) > 0)
+    }
+
+    fn run_past_startup(&mut self, failing: &[u16]) -> Vec<Vec<u16>> {
+        self.run_probes(
+            150_000,
+            |port| if failing.contains(&port) { Outcome::Failed } else { Outcome::Passed },
+        )
+    }
+}
+
+#[test]
+fn newcomer_is_probed_every_second_and_listed_at_its_first_pass() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+    let explanation = node.naming.explain(node.now, &web(), IP, 3).unwrap();
+    assert!((39..=41).contains(&explanation.probe.unwrap().runs));
+    assert_eq!(
+        (explanation.profile.max_interval, explanation.profile.timeout),
+        (Millis(5_000), Millis(3_000))
+    );
+    assert_eq!((node.state(3), node.rows.0.len()), (Pending, 1));
+    assert_eq!(node.run_probes(1_100, |_| Outcome::Passed), [vec![1, 2], vec![1, 2, 3]]);
+    assert_eq!(node.state(3), Passing);
+}
+
+#[test]
+fn broken_release_fails_after_the_startup_and_never_triggers_the_threshold() {
+    let mut node = node(BoundCheck { protect_threshold: Some(0.5), ..readiness("HTTP") });
+    node.publish(3, vec![at(3), at(4), at(5)]);
+    assert!(node.may_drain(&[1]) && !node.may_drain(&[1, 2]));
+    node.run_past_startup(&[3, 4, 5]);
+    assert_eq!((node.state(3), node.ports(&CLIENT)), (Failing, vec![1, 2]));
+    assert!(node.may_drain(&[3, 4, 5]) && !node.may_drain(&[1, 2]));
+    node.run_failing(&[1, 3, 4, 5]);
+    assert_eq!(node.ports(&CLIENT), [1, 2], "the threshold brings back only what has been in service");
+    node.run_probes(5_100, |_| Outcome::Passed);
+    assert_eq!(node.state(3), Passing, "one pass admits it");
+}
+
+#[test]
+fn readiness_never_empties_a_list() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![Instance { cluster: "B".into(), ..at(3) }]);
+    node.publish(4, vec![with(4, &[("protocol", "dubbo")])]);
+    assert_eq!(node.ports(&CLIENT), [1, 2, 4]);
+    assert_eq!(node.ports(&InstanceQuery { clusters: "B", ..CLIENT }), [3]);
+    node.publish(1, vec![Instance { weight: 0.0, ..at(1) }]);
+    node.step(|naming, now| naming.retain_connection(now, &connection(2)));
+    assert_eq!(node.ports(&CLIENT), [1, 2, 3, 4]);
+}
+
+#[test]
+fn new_binding_and_new_flag_hold_nothing_back() {
+    for before in [check("NONE"), check("HTTP")] {
+        let mut node = node(before);
+        node.publish(3, vec![at(3)]);
+        node.bind(namespace(), Some(readiness("HTTP")));
+        let lists =
+            node.run_probes(20_000, |port| if port == 3 { Outcome::Inconclusive } else { Outcome::Passed });
+        assert_eq!(lists, [[1, 2, 3]]);
+    }
+}
+
+#[test]
+fn replacement_changes_no_list_but_needs_a_fresh_pass() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    node.run_failing(&[]);
+    node.run_failing(&[3]);
+    for port in [1, 2] {
+        node.step(|naming, now| naming.retain_connection(now, &connection(port)));
+        node.publish(10 + port, vec![at(port)]);
+    }
+    assert_eq!((node.state(2), node.may_drain(&[1])), (Pending, false));
+    assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+    assert_eq!((node.state(2), node.may_drain(&[1])), (Passing, true));
+}
+
+#[test]
+fn probe_of_an_earlier_registration_is_no_pass_and_states_cause_no_push() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(namespace(), Some(check("HTTP")));
+    node.register(at(1));
+    node.subscribe("");
+    node.run_to(7_100);
+    node.pushes.clear();
+    node.register(at(1));
+    node.report(Outcome::Passed);
+    assert_eq!(node.state(1), Pending);
+    node.run_probes(6_000, |_| Outcome::Passed);
+    assert_eq!((node.state(1), node.pushes.len()), (Passing, 0));
+}
+
+#[test]
+fn newcomer_without_any_verdict_is_listed_but_replaces_nothing() {
+    let blind = |port| if port >= 3 { Outcome::Inconclusive } else { Outcome::Passed };
+    let mut node = node(readiness("HTTP"));
+    node.publish(4, vec![at(4)]);
+    node.run_failing(&[4]);
+    node.publish(3, vec![at(3)]);
+    assert_eq!(node.run_probes(29_000, blind), [[1, 2]]);
+    assert_eq!(node.run_probes(9_000, blind), [vec![1, 2], vec![1, 2, 3]]);
+    assert_eq!((node.state(3), node.may_drain(&[1, 2])), (Pending, false));
+    let summary = node.published[&web()].summary(Protection::Nacos);
+    assert_eq!((summary.pending, summary.held_back, summary.unverified), (Some(2), Some(1), Some(1)));
+}
+
+#[test]
+fn lack_of_verdicts_adds_no_second_primary() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(BindingScope { instances: InstanceKinds::All, ..namespace() }, Some(readiness("MYSQL")));
+    node.register_persistent(persistent(1));
+    node.run_to(100);
+    let (_, job) = node.probes.pop().unwrap();
+    let facts = [("role".into(), "primary".into())].into();
+    let verdict = Verdict { facts, ..Verdict::from_host(Outcome::Passed, "", "") };
+    let report = ProbeReport { verdict, duration: Millis(1), state: None };
+    node.step(|naming, now| naming.complete_probe(now, job.id, report));
+    assert_eq!(node.state(1), Passing);
+    node.register_persistent(persistent(2));
+    assert_eq!(node.run_probes(90_000, |_| Outcome::Inconclusive), [[1]]);
+}
+
+#[test]
+fn deployment_under_a_wrong_check_and_its_undo_keep_the_load_spread() {
+    let mut node = node(readiness("HTTP"));
+    node.bind(namespace(), Some(readiness("WRONG")));
+    assert_eq!(node.run_failing(&[1, 2]), [[1, 2]]);
+    node.publish(3, vec![at(3)]);
+    assert_eq!(node.run_past_startup(&[1, 2, 3]), [[1, 2, 3]]);
+    node.publish(4, vec![at(4)]);
+    assert!(node.may_drain(&[1, 2]));
+    node.bind(namespace(), Some(readiness("HTTP")));
+    assert_eq!(node.run_failing(&[]), [[1, 2, 3, 4]]);
+}
+
+#[test]
+fn known_failure_stays_hidden_when_it_returns_or_its_binding_changes() {
+    let mut node = node(check("HTTP"));
+    node.run_failing(&[1]);
+    node.step(|naming, now| naming.disconnect(now, &connection(1)));
+    node.run_failing(&[]);
+    node.publish(11, vec![at(1)]);
+    for kind in ["HTTP", "TCP", "GRPC"] {
+        node.bind(namespace(), Some(check(kind)));
+        assert_eq!(node.run_failing(&[1]), [[2]]);
+    }
+}
+
+#[test]
+fn pass_of_another_binding_hides_only_newcomers() {
+    let mut node = node(check("HTTP"));
+    node.publish(3, vec![with(3, &[("version", "2")])]);
+    node.run_failing(&[]);
+    let scope = BindingScope { metadata: [("version".into(), "2".into())].into(), ..namespace() };
+    node.bind(scope, Some(check("NEW")));
+    node.publish(4, vec![with(4, &[("version", "2")])]);
+    assert_eq!(node.run_failing(&[3, 4]).pop(), Some(vec![1, 2, 3]));
+    assert!(!node.may_drain(&[1, 2]));
+}
+
+#[test]
+fn probe_revives_no_retained_instance() {
+    let mut node = node(check("HTTP"));
+    node.run_failing(&[1]);
+    node.step(|naming, now| naming.retain_connection(now, &connection(1)));
+    assert_eq!((node.run_failing(&[]), node.state(1)), (vec![vec![2]], Failing));
+    node.publish(11, vec![at(1)]);
+    assert_eq!(node.run_failing(&[]).pop(), Some(vec![1, 2]));
+}
+
+#[test]
+fn own_check_omits_and_spares_persistent_instances_on_request() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.register_persistent(persistent(1));
+    node.register_persistent(persistent(2));
+    node.run_failing(&[1]);
+    assert_eq!(node.ports(&CLIENT), [1, 2]);
+    node.set_check("TCP", &[(crate::service::KEY_HIDE_FAILING, "true")]);
+    node.run_failing(&[1]);
+    assert_eq!(node.ports(&CLIENT), [2]);
+    assert_eq!(node.run_failing(&[1, 2]), [vec![2], vec![1, 2]]);
+    node.set_check("TCP", &[]);
+    assert_eq!(node.run_failing(&[1, 2]).pop(), Some(vec![]));
+}
+
+#[test]
+fn filter_sees_failing_instances_but_no_held_back_ones() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    node.run_failing(&[1, 3]);
+    let input = node.published[&web()].filter_input(&CLIENT);
+    assert!(input.instances.iter().map(|one| (one.port, one.healthy)).eq([(1, false), (2, true)]));
+    let translated = [&[0, 1][..], &[], &[0]].map(|selected| input.to_result_indices(selected));
+    assert_eq!(translated, [Some(vec![0]), Some(vec![]), None]);
+}
+
+#[test]
+fn checked_service_recovers_only_through_a_pass() {
+    for check in [check("HTTP"), readiness("HTTP")] {
+        let mut node = node(check);
+        let mut tracker = ServiceTracker::default();
+        let mut history = HealthHistory::default();
+        tracker.start(node.now, node.published[&web()].clone(), &mut history);
+        let mut service_events = |node: &TestNode| -> Vec<_> {
+            let update = ServiceUpdate { snapshot: Some(node.published[&web()].clone()), lost: Vec::new() };
+            let events = tracker.observe(node.now, (&web(), &update), |_| None, &mut history);
+            let kinds = events.into_iter().map(|event| event.kind);
+            kinds.filter(|kind| matches!(kind, EventKind::ServiceDown | EventKind::ServiceUp)).collect()
+        };
+        node.run_failing(&[1, 2]);
+        assert_eq!(service_events(&node), [EventKind::ServiceDown]);
+        node.publish(3, vec![at(3)]);
+        assert_eq!(node.published[&web()].summary(Protection::Nacos).status, ServiceStatus::Down);
+        assert_eq!(service_events(&node), []);
+        node.run_past_startup(&[1, 2, 3]);
+        node.publish(4, vec![at(4)]);
+        assert_eq!(service_events(&node), []);
+        node.run_failing(&[1, 2, 3]);
+        assert_eq!(service_events(&node), [EventKind::ServiceUp]);
+    }
+}
+
+#[test]
+fn end_of_an_upgrade_changes_no_list_and_removes_the_witnesses() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.naming.join(NodeId(1));
+    node.step(|naming, now| naming.set_has_older_member(now, true));
+    node.bind(namespace(), Some(check("HTTP")));
+    node.publish(1, vec![at(1)]);
+    node.publish(2, vec![at(2)]);
+    assert_eq!(node.run_failing(&[1]), [vec![1, 2], vec![2]]);
+    assert_eq!(node.instance(2).check_state(), None);
+    node.step(|naming, now| naming.set_has_older_member(now, false));
+    assert_eq!((node.run_failing(&[1]), node.state(2)), (vec![vec![2]], Passing));
+    assert_eq!(node.naming.registry.overlays[&web()][&at(2).metadata_id()], Overlay::default());
+}
