@@ -88,6 +88,9 @@ pub(crate) async fn parse(
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
     resolved.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
     checker_policy::warn_of_literal_secrets(&plugin.descriptor(), &checker.settings, stored);
+    if let Some(warning) = checker.warning().filter(|_| stored != Some(&checker.settings)) {
+        tracing::warn!(warning, "health check ignores a part of its settings");
+    }
     Ok(checker)
 }
 
