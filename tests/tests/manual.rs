@@ -34,7 +34,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
 ];
 
 /// The languages of blocks that hold no commands. Any other block does.
-const OTHER_LANGUAGES: [&str; 15] = [
+const OTHER_LANGUAGES: [&str; 16] = [
     "go",
     "haproxy",
     "ini",
@@ -46,6 +46,7 @@ const OTHER_LANGUAGES: [&str; 15] = [
     "python",
     "rhai",
     "rust",
+    "sql",
     "text",
     "toml",
     "unbound",
