@@ -15,14 +15,14 @@ const MAX_NODE_WIDTH: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub struct InstanceList {
     root: TreeNode,
-    len: usize,
 }
 
 /// Only a leaf that is the root may be empty.
 #[derive(Clone, Debug)]
 enum TreeNode {
     Leaf(Arc<[Arc<Instance>]>),
-    Branch(Arc<[TreeNode]>),
+    /// With the number of its instances, which fits beside the tag and so takes no memory.
+    Branch(Arc<[TreeNode]>, u32),
 }
 
 impl Default for TreeNode {
@@ -49,17 +49,29 @@ fn child_index(children: &[TreeNode], key: InstanceSortKey<'_>) -> usize {
 }
 
 impl TreeNode {
+    fn branch(children: Arc<[Self]>) -> Self {
+        let len: usize = children.iter().map(Self::len).sum();
+        Self::Branch(children, u32::try_from(len).unwrap_or(u32::MAX))
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            Self::Leaf(instances) => instances.len(),
+            Self::Branch(_, len) => *len as usize,
+        }
+    }
+
     fn width(&self) -> usize {
         match self {
             Self::Leaf(instances) => instances.len(),
-            Self::Branch(children) => children.len(),
+            Self::Branch(children, _) => children.len(),
         }
     }
 
     fn first(&self) -> &Instance {
         match self {
             Self::Leaf(instances) => &instances[0],
-            Self::Branch(children) => children[0].first(),
+            Self::Branch(children, _) => children[0].first(),
         }
     }
 
@@ -67,14 +79,14 @@ impl TreeNode {
         let half = self.width() / 2;
         [0..half, half..self.width()].map(|part| match self {
             Self::Leaf(instances) => Self::Leaf(instances[part].into()),
-            Self::Branch(children) => Self::Branch(children[part].into()),
+            Self::Branch(children, _) => Self::branch(children[part].into()),
         })
     }
 
     fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
         match self {
             Self::Leaf(instances) => instances[leaf_range(instances, key)].first(),
-            Self::Branch(children) => children[child_index(children, key)].get(key),
+            Self::Branch(children, _) => children[child_index(children, key)].get(key),
         }
     }
 
@@ -82,7 +94,7 @@ impl TreeNode {
     fn ceiling(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
         match self {
             Self::Leaf(instances) => instances.get(leaf_range(instances, key).start),
-            Self::Branch(children) => {
+            Self::Branch(children, _) => {
                 children[child_index(children, key)..].iter().find_map(|child| child.ceiling(key))
             }
         }
@@ -95,7 +107,7 @@ impl TreeNode {
                 let at = leaf_range(instances, key);
                 (Self::Leaf(spliced(instances, at.clone(), new)), instances[at].first().cloned())
             }
-            Self::Branch(children) => {
+            Self::Branch(children, _) => {
                 let at = child_index(children, key);
                 let (child, previous) = children[at].with(key, new);
                 let children = match child.width() {
@@ -103,7 +115,7 @@ impl TreeNode {
                     1..=MAX_NODE_WIDTH => spliced(children, at..at + 1, [child]),
                     _ => spliced(children, at..at + 1, child.split()),
                 };
-                (Self::Branch(children), previous)
+                (Self::branch(children), previous)
             }
         }
     }
@@ -119,18 +131,18 @@ impl InstanceList {
     }
 
     /// Returns the number of instances.
-    pub const fn len(&self) -> usize {
-        self.len
+    pub fn len(&self) -> usize {
+        self.root.len()
     }
 
     /// Returns whether the list is empty.
-    pub const fn is_empty(&self) -> bool {
-        self.len == 0
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     /// Iterates in key order.
     pub fn iter(&self) -> Iter<'_> {
-        let mut iter = Iter { branches: Vec::new(), leaf: [].iter(), remaining: self.len };
+        let mut iter = Iter { branches: Vec::new(), leaf: [].iter(), remaining: self.len() };
         iter.enter(&self.root);
         iter
     }
@@ -187,15 +199,13 @@ impl InstanceList {
         key: InstanceSortKey<'_>,
         new: Option<Arc<Instance>>,
     ) -> Option<Arc<Instance>> {
-        self.len += usize::from(new.is_some());
         let (mut root, previous) = self.root.with(key, new);
-        self.len -= usize::from(previous.is_some());
-        while let TreeNode::Branch(children) = &root
+        while let TreeNode::Branch(children, _) = &root
             && let [only] = &**children
         {
             root = only.clone();
         }
-        self.root = if root.width() > MAX_NODE_WIDTH { TreeNode::Branch(root.split().into()) } else { root };
+        self.root = if root.width() > MAX_NODE_WIDTH { TreeNode::branch(root.split().into()) } else { root };
         previous
     }
 }
@@ -226,7 +236,7 @@ impl<'a> Cursor<'a> {
     /// Orders the next entries of two cursors: the larger one must be opened first.
     fn rank(&self) -> u8 {
         match self.0.last() {
-            Some(CursorEntry::Node(TreeNode::Branch(_))) => 2,
+            Some(CursorEntry::Node(TreeNode::Branch(..))) => 2,
             Some(CursorEntry::Node(TreeNode::Leaf(_))) => 1,
             _ => 0,
         }
@@ -239,7 +249,7 @@ impl<'a> Cursor<'a> {
             CursorEntry::Node(TreeNode::Leaf(all)) => {
                 self.0.extend(all.iter().rev().map(CursorEntry::Instance))
             }
-            CursorEntry::Node(TreeNode::Branch(all)) => {
+            CursorEntry::Node(TreeNode::Branch(all, _)) => {
                 self.0.extend(all.iter().rev().map(CursorEntry::Node))
             }
         }
@@ -251,7 +261,7 @@ impl<'a> Cursor<'a> {
         use {CursorEntry::Node, TreeNode::Branch, TreeNode::Leaf};
         let is_shared = match (self.0.last(), other.0.last()) {
             (Some(Node(Leaf(a))), Some(Node(Leaf(b)))) => Arc::ptr_eq(a, b),
-            (Some(Node(Branch(a))), Some(Node(Branch(b)))) => Arc::ptr_eq(a, b),
+            (Some(Node(Branch(a, _))), Some(Node(Branch(b, _)))) => Arc::ptr_eq(a, b),
             (Some(CursorEntry::Instance(a)), Some(CursorEntry::Instance(b))) => Arc::ptr_eq(a, b),
             _ => false,
         };
@@ -269,9 +279,9 @@ impl From<Vec<Arc<Instance>>> for InstanceList {
         let mut level: Vec<TreeNode> =
             all.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::Leaf(chunk.into())).collect();
         while level.len() > 1 {
-            level = level.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::Branch(chunk.into())).collect();
+            level = level.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::branch(chunk.into())).collect();
         }
-        Self { root: level.pop().unwrap_or_default(), len: all.len() }
+        Self { root: level.pop().unwrap_or_default() }
     }
 }
 
@@ -283,7 +293,7 @@ impl FromIterator<Arc<Instance>> for InstanceList {
 
 impl PartialEq for InstanceList {
     fn eq(&self, other: &Self) -> bool {
-        self.len == other.len && self.iter().eq(other)
+        self.len() == other.len() && self.iter().eq(other)
     }
 }
 
@@ -309,7 +319,7 @@ impl<'a> Iter<'a> {
     fn enter(&mut self, node: &'a TreeNode) {
         match node {
             TreeNode::Leaf(instances) => self.leaf = instances.iter(),
-            TreeNode::Branch(children) => self.branches.push(children.iter()),
+            TreeNode::Branch(children, _) => self.branches.push(children.iter()),
         }
     }
 }
