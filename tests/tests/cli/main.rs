@@ -3,6 +3,7 @@
 mod apply_limits;
 mod approval;
 mod bindings;
+mod check_headers;
 mod config;
 mod config_apply;
 mod config_archives;
