@@ -104,4 +104,6 @@ pub use storage::file::fsyncs;
 pub use store::audit::AuditContext;
 pub use store::deletions::{DeletionFilter, Deletions};
 pub use store::read::{GetError, HistoryPage, RowCheck};
-pub use store::{Corruption, JoinState, LagCause, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store};
+pub use store::{
+    Corruption, JoinState, LagCause, LeaderTerm, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store,
+};

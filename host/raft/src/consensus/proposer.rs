@@ -39,6 +39,8 @@ const LOST_LEADERSHIP_GRACE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) command: EncodedCommand,
+    /// The only term in which the command may be written.
+    pub(crate) term: Option<u64>,
     pub(crate) reply: oneshot::Sender<Result<CommittedWrite, ProposeError>>,
 }
 
@@ -132,7 +134,13 @@ fn fail_batch(batch: Vec<Proposal>, reason: &ProposeError) {
     }
 }
 
-async fn write(raft: &Raft, metrics: &mut MetricsWatch, batch: Vec<Proposal>) {
+async fn write(raft: &Raft, metrics: &mut MetricsWatch, mut batch: Vec<Proposal>) {
+    let current_term = metrics.borrow().current_term;
+    let outdated = batch.extract_if(.., |proposal| proposal.term.is_some_and(|term| term != current_term));
+    fail_batch(outdated.collect(), &ProposeError::NoLeader);
+    if batch.is_empty() {
+        return;
+    }
     let commands = batch.iter().map(|proposal| proposal.command.clone()).collect();
     let written = tokio::select! {
         written = raft.client_write(CommandBatch { commands }) => written,
@@ -188,7 +196,7 @@ mod tests {
             service: ServiceKey::new("", "", "orders"),
             address: "x".repeat(bytes),
         };
-        Proposal { command: EncodedCommand::new(&command).unwrap(), reply: oneshot::channel().0 }
+        Proposal { command: EncodedCommand::new(&command).unwrap(), term: None, reply: oneshot::channel().0 }
     }
 
     #[tokio::test]

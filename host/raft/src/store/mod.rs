@@ -10,6 +10,7 @@ mod corruption;
 pub(crate) mod deletions;
 mod execute;
 mod history_scan;
+mod leader_term;
 mod levels;
 mod load_state;
 pub(crate) mod members;
@@ -22,6 +23,7 @@ mod status;
 mod supervisor;
 
 pub use corruption::Corruption;
+pub use leader_term::LeaderTerm;
 pub use load_state::NotLoaded;
 pub use participation::JoinState;
 pub use progress::LagCause;
@@ -346,6 +348,15 @@ impl Store {
 
     /// Writes as the leader. Fails fast without a quorum, since a new leader might undo the write.
     pub(crate) async fn write_local(&self, command: EncodedCommand) -> Result<CommittedWrite, ProposeError> {
+        self.write_in_term(command, None).await
+    }
+
+    /// Like [`Self::write_local`], but fails if `term` has ended.
+    async fn write_in_term(
+        &self,
+        command: EncodedCommand,
+        term: Option<u64>,
+    ) -> Result<CommittedWrite, ProposeError> {
         self.ensure_voters_support(command.level())?;
         let _reservation = self.admit_write(&command).await?;
         let engine = self.0.engine.load_full();
@@ -354,7 +365,7 @@ impl Store {
         }
         let queue = engine.queue().ok_or(ProposeError::ShuttingDown)?;
         let (reply, response) = oneshot::channel();
-        let sent = queue.send(Proposal { command, reply }).await;
+        let sent = queue.send(Proposal { command, term, reply }).await;
         drop(queue);
         sent.map_err(|_| ProposeError::ShuttingDown)?;
         let written = response.await.unwrap_or_else(|_| {
