@@ -110,7 +110,8 @@ types! {
         /// threshold is reached. `service-degraded`: some are unhealthy. `service-empty`: it has subscribers
         /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its
         /// failures hide none. `batches-skipped`: a check leaves out instances that are registered in a
-        /// batch. The other codes are for a service that declares a single primary.
+        /// batch. `service-unverified`: newcomers are listed because their check gives no verdicts.
+        /// The other codes are for a service that declares a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
             code: ProblemCode,
@@ -228,6 +229,7 @@ problem_codes! {
     ServiceNoPrimary: Service,
     ServiceDegraded: Service,
     ServiceEmpty: Service,
+    ServiceUnverified: Service,
     MemberNotReady: Member,
     CommandsQuarantined: Member,
     DiskLow: Member,

@@ -108,6 +108,8 @@ types! {
         pub healthy: bool,
         /// The health that clients see, if it is enabled.
         pub effective_healthy: bool,
+        #[serde(flatten)]
+        pub check: crate::naming::CheckProgress,
         #[schemars(with = "BTreeMap<String, String>")]
         pub metadata: Metadata,
         /// Null if it is healthy, or the responsible member did not respond.

@@ -17,6 +17,7 @@ pub const NO_VERDICT_TIMEOUT: Millis = Millis::from_secs(30);
 /// The state of a checked instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "InstanceCheckState")]
 pub enum CheckState {
     /// This registration has yet to pass its current check, or the check has stopped giving verdicts.
     Pending,

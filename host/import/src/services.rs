@@ -89,6 +89,7 @@ pub(super) fn instance_state(instance: &Instance) -> InstanceState {
         healthy: true,
         values: InstanceValues { weight, enabled, metadata: own_metadata(&instance.metadata) },
         spared: false,
+        check: Default::default(),
         origin: None,
         registered: None,
         overrides: None,

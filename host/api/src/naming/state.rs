@@ -2,7 +2,9 @@
 
 use super::{CheckState, InstanceOrigin, Pairs, ServiceSelector, pairs};
 use crate::common::{ServiceParams, is_default};
+use muster_core::check_state::CheckState as InstanceCheckState;
 use muster_core::instance::{Instance, Overlay};
+use muster_core::naming::ServiceSnapshot;
 
 types! {
     /// Get a service with its checks and all instances.
@@ -51,6 +53,8 @@ types! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub spared: bool,
         #[serde(flatten)]
+        pub check: CheckProgress,
+        #[serde(flatten)]
         pub values: InstanceValues,
         /// The values without overrides, if requested.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,6 +65,19 @@ types! {
         /// Only together with `overrides`. Absent before 0.6.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub origin: Option<InstanceOrigin>,
+    }
+
+    #[derive(Default)]
+    pub struct CheckProgress {
+        /// Absent if no check covers the instance. While a member runs 0.6.0, it is absent or `failing`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub check_state: Option<InstanceCheckState>,
+        /// Whether it is hidden from clients until its first pass.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub held_back: bool,
+        /// Whether it is a newcomer that clients get without a pass, because its check gives no verdicts.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub unverified: bool,
     }
 
     /// The values of an instance that operators can override.
@@ -92,18 +109,34 @@ impl ServiceState {
     }
 }
 
+impl CheckProgress {
+    pub fn of(service: &ServiceSnapshot, instance: &Instance) -> Self {
+        let held_back = service.is_held_back(instance);
+        let has_timed_out = instance.check.awaits_readiness() && instance.check.lacks_verdicts();
+        let is_listed = instance.healthy && instance.enabled && !held_back;
+        Self { check_state: instance.check_state(), held_back, unverified: is_listed && has_timed_out }
+    }
+}
+
 impl InstanceState {
     /// Returns whether clients get it as healthy, apart from the protection threshold.
     pub const fn is_served(&self) -> bool {
-        self.healthy || self.spared
+        (self.healthy || self.spared) && !self.check.held_back
     }
 
     pub fn address(&self) -> String {
         format_address(&self.ip, self.port)
     }
 
+    /// Returns its health and the state of its check in one word.
     pub const fn health(&self) -> &'static str {
-        if self.healthy { "healthy" } else { "unhealthy" }
+        match self.check.check_state {
+            _ if !self.healthy => "unhealthy",
+            _ if self.check.held_back => "held-back",
+            _ if self.check.unverified => "unverified",
+            Some(InstanceCheckState::Pending) => "pending",
+            _ => "healthy",
+        }
     }
 }
 
@@ -121,6 +154,7 @@ impl From<&Instance> for InstanceState {
             healthy: instance.healthy,
             values: instance.into(),
             spared: false,
+            check: CheckProgress::default(),
             registered: None,
             overrides: None,
             origin: None,

@@ -183,11 +183,10 @@ async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) 
     let client = service.client().await?;
     let mut instances = client.existing(client.state_with_overrides().await?)?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
-    if instances.iter().any(|instance| origin::lacks_client(instance.origin.as_ref())) {
-        output.table(&json!(instances), &columns_with_origin(), instances.iter().map(cells_with_origin))
-    } else {
-        output.table(&json!(instances), &COLUMNS, instances.iter().map(cells))
+    if !output.print(&json!(instances))? {
+        print_table(&instances);
     }
+    Ok(())
 }
 
 const COLUMNS: [&str; 6] = ["ADDRESS", "CLUSTER", "HEALTH", "ENABLED", "WEIGHT", "METADATA"];
@@ -220,7 +219,11 @@ fn cells_with_origin(instance: &InstanceState) -> Vec<String> {
 }
 
 pub(super) fn print_table(instances: &[InstanceState]) {
-    rows(&COLUMNS, instances.iter().map(cells));
+    if instances.iter().any(|instance| origin::lacks_client(instance.origin.as_ref())) {
+        rows(&columns_with_origin(), instances.iter().map(cells_with_origin));
+    } else {
+        rows(&COLUMNS, instances.iter().map(cells));
+    }
 }
 
 async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failure> {
@@ -265,6 +268,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
             metadata: metadata.iter().cloned().collect(),
         },
         spared: false,
+        check: Default::default(),
         origin: None,
         registered: None,
         overrides: None,

@@ -93,6 +93,7 @@ pub(super) fn problems(
     );
     problems.extend(services.iter().filter_map(rules::of_primaries));
     problems.extend(services.iter().filter_map(rules::of_batches));
+    problems.extend(services.iter().filter_map(rules::of_unverified));
     // Everybody's writes fail without a quorum.
     problems.extend(rules::of_quorum(survey));
     if may_read_members {

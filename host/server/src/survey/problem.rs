@@ -26,6 +26,7 @@ impl Impact {
             Code::ServiceDown
             | Code::ServiceProtected
             | Code::ServiceSpared
+            | Code::ServiceUnverified
             | Code::BatchesSkipped
             | Code::ServiceMultiplePrimaries
             | Code::ServiceNoPrimary

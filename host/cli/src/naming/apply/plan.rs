@@ -148,6 +148,7 @@ fn instance(declared: &DeclaredInstance, current: Option<&InstanceState>, prune:
             healthy: current.is_none_or(|current| current.healthy),
             values,
             spared: false,
+            check: Default::default(),
             origin: None,
             registered: None,
             overrides: None,

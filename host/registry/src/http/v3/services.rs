@@ -7,6 +7,7 @@ use crate::http::survey::causes::Causes;
 use crate::http::survey::counts::SubscriberCounts;
 use crate::http::survey::{self, summary};
 use crate::http::{forms, long_reply, reply};
+use muster_api::naming::CheckProgress;
 use muster_api::views::{
     GetServiceDetail, ListClusterSubscribers, ListServiceSummaries, PushTransport, ServiceCluster,
     ServiceDetail, ServiceInstance, ServiceSummaries, Subscriber, Subscribers,
@@ -49,8 +50,10 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         enabled: instance.enabled,
         ephemeral: instance.ephemeral,
         healthy: instance.healthy,
-        effective_healthy: snapshot.is_spared(instance)
-            || instance.is_shown_healthy(instance.enabled && summary.health.protected),
+        effective_healthy: !snapshot.is_held_back(instance)
+            && (snapshot.is_spared(instance)
+                || instance.is_shown_healthy(instance.enabled && summary.health.protected)),
+        check: CheckProgress::of(&snapshot, instance),
         metadata: instance.metadata.clone(),
         cause: causes.value.of(instance),
         origin: Some(origins.of(instance)),

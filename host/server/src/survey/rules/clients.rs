@@ -73,6 +73,18 @@ pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
     Some(service_problem(service, code, &state, &advice))
 }
 
+/// Returns the problem of a service whose newcomers get calls although their check has given no verdict.
+pub(crate) fn of_unverified(service: &ServiceSummary) -> Option<Problem> {
+    let count = service.health.unverified?;
+    let arguments = arguments(service);
+    let state = format!("has new instances that are listed without a verdict of their check: {count}");
+    let advice = format!(
+        "find the unverified instances with `muster instance list {arguments}`, and see why with \
+         `muster explain instance {arguments} HOST:PORT`"
+    );
+    Some(service_problem(service, Code::ServiceUnverified, &state, &advice))
+}
+
 /// Returns the problem of a service whose check leaves out batches, as those of releases before 0.6.0 do.
 pub(crate) fn of_batches(service: &ServiceSummary) -> Option<Problem> {
     service.health.skips_batches.then(|| {
