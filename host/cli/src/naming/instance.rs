@@ -1,6 +1,8 @@
 //! `muster instance`: manages the instances of a service.
 
 use super::drain::{self, DrainArgs};
+use super::instance_args::InstanceArgs;
+use super::wait::{self, WaitArgs};
 use crate::arguments::pair;
 use crate::columns::table;
 use crate::output::{OutputArgs, or_dash, pairs, rows};
@@ -8,7 +10,7 @@ use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use muster_api::naming::{InstanceState, InstanceValues, ServiceState, SetInstanceHealth, format_address};
+use muster_api::naming::{InstanceState, InstanceValues, SetInstanceHealth};
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -16,7 +18,6 @@ use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;
 use muster_core::validate::InvalidInstance;
 use muster_import::migration::ensure_link_copies;
-use muster_settings::declaration::parse_address;
 use serde_json::json;
 
 #[derive(Debug, clap::Subcommand)]
@@ -44,6 +45,12 @@ pub(crate) enum Command {
     /// The instance is persistent: it stays until it is deregistered, and the node checks its health. The
     /// service is created if needed. Example: muster instance register orders 10.0.0.5:8080 -m zone=a
     Register(RegisterArgs),
+    /// Wait until an instance is registered, enabled, and has passed its health check
+    ///
+    /// The pass of an earlier registration does not count, and an instance without a check never passes.
+    /// At the timeout, prints the last verdict and exits with 1.
+    /// Example: muster instance wait orders 10.0.0.7:8080 -n prod --timeout 2m
+    Wait(WaitArgs),
     /// Remove an instance
     Deregister(InstanceArgs),
     /// Show an instance to consumers again
@@ -55,6 +62,7 @@ pub(crate) enum Command {
     Disable(InstanceArgs),
     /// Disable all instances of a host, in all services, or enable them again
     ///
+    /// Disables nothing if an instance has no replacement on another host.
     /// Exits with 1 if any instance is left, or the host has none.
     /// Instances that register later are not disabled. Example: muster instance drain 10.0.0.5
     Drain(DrainArgs),
@@ -82,19 +90,6 @@ pub(crate) enum Command {
     },
 }
 
-/// Selects an instance.
-#[derive(Debug, clap::Args)]
-pub(crate) struct InstanceArgs {
-    #[command(flatten)]
-    service: ServiceArgs,
-    /// Address of the instance
-    #[arg(value_name = "HOST:PORT", value_parser = address)]
-    address: (String, u16),
-    /// Service cluster [default: that of the instance at this address, or DEFAULT]
-    #[arg(long, value_name = "NAME")]
-    cluster: Option<String>,
-}
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct RegisterArgs {
     #[command(flatten)]
@@ -113,10 +108,6 @@ pub(crate) struct RegisterArgs {
     ephemeral: bool,
 }
 
-fn address(text: &str) -> Result<(String, u16), &'static str> {
-    parse_address(text).ok_or("expected HOST:PORT or [IPV6]:PORT")
-}
-
 fn override_field() -> impl TypedValueParser<Value = OverrideField> {
     PossibleValuesParser::new(OverrideField::ALL.map(OverrideField::as_str))
         .try_map(|name| OverrideField::from_name(&name).ok_or("unknown field"))
@@ -128,6 +119,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::List { service, cluster, output } => list(service, cluster.as_deref(), *output).await,
             Command::Show { instance, output } => show(instance, *output).await,
             Command::Register(arguments) => register(arguments).await,
+            Command::Wait(arguments) => wait::run(arguments).await,
             Command::Deregister(instance) => deregister(instance).await,
             Command::Enable(instance) => enable(instance).await,
             Command::Disable(instance) => disable(instance).await,
@@ -137,46 +129,6 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
         }
     });
     result.map(|()| exit::OK)
-}
-
-impl InstanceArgs {
-    fn label(&self) -> String {
-        format_address(&self.address.0, self.address.1)
-    }
-
-    /// Returns a suggested command for this instance.
-    fn command(&self, action: &str, client: &ServiceClient<'_>) -> String {
-        let cluster =
-            self.cluster.as_ref().map(|name| format!(" --cluster {}", quote(name))).unwrap_or_default();
-        format!("muster instance {action}{cluster} {} {}", client.arguments(), quote(&self.label()))
-    }
-
-    fn matching<'a>(&self, state: &'a ServiceState) -> Vec<&'a InstanceState> {
-        let matches = |instance: &&InstanceState| {
-            (&instance.ip, instance.port) == (&self.address.0, self.address.1)
-                && self.cluster.as_ref().is_none_or(|cluster| *cluster == instance.cluster_name)
-        };
-        state.instances.iter().filter(matches).collect()
-    }
-
-    fn find<'a>(
-        &self,
-        client: &ServiceClient<'_>,
-        state: &'a ServiceState,
-    ) -> Result<&'a InstanceState, Failure> {
-        let service = client.label();
-        let address = self.label();
-        match self.matching(state)[..] {
-            [instance] => Ok(instance),
-            [] => Err(Failure::failed(format!(
-                "service {service} has no instance {address}; see `muster instance list {}`",
-                client.arguments()
-            ))),
-            _ => Err(Failure::failed(format!(
-                "{address} is in several clusters of {service}; choose one with --cluster"
-            ))),
-        }
-    }
 }
 
 async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), Failure> {

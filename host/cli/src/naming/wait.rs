@@ -1,0 +1,165 @@
+//! `muster instance wait`: waits for a pass of an instance's current registration.
+
+use super::instance_args::InstanceArgs;
+use crate::arguments::deadline;
+use crate::durations::format_duration;
+use crate::node_error::NodeError;
+use crate::{Failure, eprint_line, origin, print_line, warn};
+use muster_api::explain::ExplainInstance;
+use muster_api::naming::InstanceState;
+use muster_base::escape;
+use muster_command::service_client::ServiceClient;
+use muster_core::check_state::CheckState;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout of one request. Behind a load balancer, the next one may reach a member that works.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const NO_RESPONSE: &str = "the node does not respond";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct WaitArgs {
+    #[command(flatten)]
+    instance: InstanceArgs,
+    /// Time after which to give up
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = deadline)]
+    timeout: Duration,
+}
+
+/// The result of one poll.
+#[derive(PartialEq)]
+enum Progress {
+    /// The node gave no answer, for this reason.
+    Unknown(String),
+    Unregistered,
+    /// Registered, but not ready for this reason. No reason is final, since a new process may register.
+    Waiting(&'static str),
+    Ready,
+}
+
+impl Progress {
+    fn describe(&self) -> String {
+        match self {
+            Self::Unknown(reason) => format!("its state is not known: {}", escape::line(reason)),
+            Self::Unregistered => "it is not registered".into(),
+            Self::Waiting(reason) => (*reason).into(),
+            Self::Ready => "it has passed its check".into(),
+        }
+    }
+}
+
+/// Returns why an instance is not ready.
+fn obstacle(instance: &InstanceState) -> Option<&'static str> {
+    if origin::source(instance.origin.as_ref()).is_some() {
+        return Some("it is copied from another registry, and Muster does not check copies");
+    }
+    if origin::lacks_client(instance.origin.as_ref()) {
+        return Some("it is retained, and its client has yet to register again");
+    }
+    Some(match instance.check.check_state {
+        None => "no check covers it, or a member runs a release before 0.7.0; see `muster check list`",
+        Some(CheckState::Unknown) => "its state needs a newer release of this command",
+        Some(CheckState::Failing) => "it fails its check",
+        Some(CheckState::Pending) if instance.check.unverified => "its check gives no verdicts",
+        Some(CheckState::Pending) => "it has yet to pass its check",
+        Some(CheckState::Passing) if !instance.healthy => {
+            "its heartbeats have stopped, or its client reports it as unhealthy"
+        }
+        Some(CheckState::Passing) if !instance.values.enabled => {
+            "it passes its check, but is disabled; see `muster instance enable`"
+        }
+        Some(CheckState::Passing) => return None,
+    })
+}
+
+fn is_temporary(error: &NodeError) -> bool {
+    match error {
+        NodeError::Transport(error) => !matches!(error, muster_client::Error::InvalidUrl(_)),
+        NodeError::Rejected { status, .. } => {
+            status.is_server_error() || [408, 429].contains(&status.as_u16())
+        }
+        NodeError::InvalidRequest(_)
+        | NodeError::Certificate(_)
+        | NodeError::Json(_)
+        | NodeError::Local(_) => false,
+    }
+}
+
+/// Reads through a barrier, so that a member which is cut off cannot report an outdated pass.
+async fn poll(target: &InstanceArgs, client: &ServiceClient<'_>) -> Result<Progress, Failure> {
+    let state = match timeout(REQUEST_TIMEOUT, client.current_state_with_overrides()).await {
+        Ok(Err(failure)) if is_temporary(&failure.error) => {
+            return Ok(Progress::Unknown(failure.to_string()));
+        }
+        Ok(state) => state?.unwrap_or_default(),
+        Err(_) => return Ok(Progress::Unknown(NO_RESPONSE.into())),
+    };
+    let instances = target.matching(&state);
+    if let Some(reason) = instances.iter().copied().find_map(obstacle) {
+        return Ok(Progress::Waiting(reason));
+    }
+    if instances.iter().any(|instance| instance.values.weight <= 0.0) {
+        warn("the instance has the weight 0, so consumers do not call it");
+    }
+    Ok(if instances.is_empty() { Progress::Unregistered } else { Progress::Ready })
+}
+
+/// Describes the last verdict, which the node requests from the probing member. `None` without a check.
+async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Option<String> {
+    let (ip, port) = target.address.clone();
+    let request = ExplainInstance { service: client.service(), ip, port, aggregation: None };
+    let explanation = match timeout(REQUEST_TIMEOUT, client.server.call(&request)).await {
+        Ok(Ok(response)) => response.data,
+        Ok(Err(failure)) => return Some(format!("not known: {failure}")),
+        Err(_) => return Some(format!("not known: {NO_RESPONSE}")),
+    };
+    if let Some(missing) = explanation.missing_members.first() {
+        return Some(format!("not known: member {}: {}", missing.member, missing.reason));
+    }
+    let Some(last) = explanation.probe?.last else { return Some("none yet".into()) };
+    let age = format_duration(explanation.time.saturating_sub(last.time));
+    let separator = if last.message.is_empty() { "" } else { ": " };
+    Some(format!("{} {}, {age} ago{separator}{}", last.outcome.0, last.code, last.message))
+}
+
+/// Polls until the instance is ready, and prints each change of its progress.
+async fn until_ready<'a>(
+    target: &'a InstanceArgs,
+    client: &mut ServiceClient<'a>,
+    last: &mut Option<Progress>,
+) -> Result<(), Failure> {
+    loop {
+        let progress = poll(target, client).await?;
+        if progress == Progress::Ready {
+            return Ok(());
+        }
+        // A node that was down at the start could not resolve the name of the namespace.
+        if progress == Progress::Unregistered && matches!(last, Some(Progress::Unknown(_))) {
+            *client = target.service.client().await?;
+        }
+        if last.as_ref() != Some(&progress) {
+            eprint_line(&format!("Waiting for {}: {}.", target.label(), progress.describe()));
+        }
+        *last = Some(progress);
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub(super) async fn run(arguments: &WaitArgs) -> Result<(), Failure> {
+    let target = &arguments.instance;
+    let mut client = target.service.client().await?;
+    let mut last = None;
+    let waited = timeout(arguments.timeout, until_ready(target, &mut client, &mut last)).await;
+    let label = format!("{} in {}", target.label(), client.label());
+    if let Ok(result) = waited {
+        return result.map(|()| print_line(&format!("{label} is ready: {}.", Progress::Ready.describe())));
+    }
+    let progress = last.unwrap_or_else(|| Progress::Unknown(NO_RESPONSE.into()));
+    let mut message = format!("{label} is not ready after {:?}: {}", arguments.timeout, progress.describe());
+    if matches!(progress, Progress::Waiting(_)) {
+        let verdict = last_verdict(target, &client).await;
+        message.extend(verdict.map(|verdict| format!("\nlast verdict: {}", escape::line(&verdict))));
+    }
+    Err(Failure::failed(message))
+}
