@@ -2,6 +2,8 @@
 
 use super::{InstanceState, ReadConsistency};
 use crate::common::MissingMember;
+use muster_core::ServiceKey;
+use muster_core::naming::UnfitReplacements;
 
 types! {
     /// List the instances at an address in all services, with their overrides.
@@ -16,13 +18,42 @@ types! {
         pub consistency: Option<ReadConsistency>,
     }
 
+    /// Disable the instances at an address in all services, if each has a replacement.
+    ///
+    /// The leader decides one drain at a time. Returns 409 if it refuses, and 422 if the address has no
+    /// instance or may keep an enabled one: a copy, or one that the caller may not read or change. After 422
+    /// or a server error, some may be disabled. It is safe to repeat. For a dry run, get the address.
+    pub struct DrainAddress {
+        /// An IP address or a host name, as it is registered.
+        pub ip: String,
+        /// Default: all ports.
+        pub port: Option<u16>,
+        /// Default: all namespaces.
+        pub namespace_id: Option<String>,
+        /// Disable instances without a replacement too.
+        #[serde(default)]
+        pub force: bool,
+    }
+
+    /// A service in which an instance at the address has no replacement.
+    pub struct DrainRefusal {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        pub others: UnfitReplacements,
+    }
+
     pub struct AddressInstances {
         /// Whether the caller may read all services that were searched.
         /// Otherwise there may be more instances.
         pub complete: bool,
         /// Sorted by namespace, group, service and address.
         pub instances: Vec<AddressInstance>,
+        /// The reasons for which a drain would be refused now. Absent before 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub drain_refusals: Option<Vec<DrainRefusal>>,
         /// Members whose retained instances are not known. `availableElsewhere` may count those instances.
+        /// Only while a member runs 0.6.0.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub missing_members: Vec<MissingMember>,
     }
@@ -33,9 +64,53 @@ types! {
         pub service_name: String,
         /// Whether the caller may change the service.
         pub writable: bool,
-        /// The number of the service's enabled and healthy instances at other addresses, as consumers get
-        /// them. Retained instances and those of weight 0 do not count.
+        /// The number of instances at other addresses that replace it: consumers call them, they have its
+        /// protocol, and they are not departing. A pending or failing one replaces no passing one.
         pub available_elsewhere: usize,
         pub instance: InstanceState,
     }
+}
+
+impl AddressInstance {
+    pub fn service(&self) -> ServiceKey {
+        ServiceKey::new(&self.namespace_id, &self.group_name, &self.service_name)
+    }
+
+    pub fn is_copied(&self) -> bool {
+        self.instance.origin.as_ref().is_some_and(|origin| origin.source.is_some())
+    }
+
+    /// Returns whether an override disables it.
+    pub fn is_drained(&self) -> bool {
+        self.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false))
+    }
+
+    /// An instance that its client has disabled needs the override too, because the client may enable it
+    /// again. A copied one gets none, because the override would outlast the drain in its source.
+    pub fn needs_drain(&self) -> bool {
+        !self.is_drained() && !self.is_copied()
+    }
+
+    /// An unhealthy instance counts too: a binding or the protection threshold may keep it in use.
+    pub fn lacks_replacement(&self) -> bool {
+        self.available_elsewhere == 0 && self.instance.values.enabled && !self.is_copied()
+    }
+}
+
+/// Maximum number of services that the message of a refusal names.
+const MAX_NAMED_REFUSALS: usize = 20;
+
+/// Returns the cause of a refused drain, and its remedy.
+pub fn describe_refusals(refusals: &[DrainRefusal]) -> String {
+    let describe = |DrainRefusal { namespace_id, group_name, service_name, others }: &DrainRefusal| {
+        format!("{service_name} (group {group_name}, namespace {namespace_id}; other instances: {others})")
+    };
+    let mut services: Vec<_> = refusals.iter().take(MAX_NAMED_REFUSALS).map(describe).collect();
+    let omitted = refusals.len() - services.len();
+    services.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    format!(
+        "these services would have no healthy instance left: {}. Start others and wait for them with \
+         `muster instance wait`, or pass --force",
+        services.join(", ")
+    )
 }

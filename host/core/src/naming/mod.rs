@@ -15,6 +15,7 @@ mod comparison;
 mod counters;
 mod distro;
 mod draft;
+mod drain;
 mod effect;
 mod expire;
 mod fact_mask;
@@ -57,6 +58,7 @@ pub use checks::{
 pub use comparison::{BindingCoverage, CoveredInstance};
 pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
+pub use drain::UnfitReplacements;
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
 pub use heartbeat::{Heartbeat, HeartbeatReply};

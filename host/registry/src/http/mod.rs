@@ -107,7 +107,7 @@ pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     handlers.register_with(ops::client::CONNECTION, api, ops::client::respond);
     handlers.register_with(survey::counts::SUBSCRIBER_COUNTS, api, survey::counts::respond);
     handlers.register_with(survey::causes::CAUSES, api, survey::causes::respond);
-    handlers.register_with(survey::retained::RETAINED, api, survey::retained::respond);
+    v3::address::member_requests(handlers, api);
     handlers.register_with(v3::clients::local::CLIENTS, api, v3::clients::local::respond_list);
     handlers.register_with(v3::clients::local::CLIENT, api, v3::clients::local::respond_detail);
     handlers.register_with(v3::clients::local::DISCONNECT, api, v3::clients::local::respond_disconnect);

@@ -6,7 +6,6 @@
 pub(super) mod causes;
 pub(super) mod counts;
 mod incident;
-pub(super) mod retained;
 pub(super) mod summary;
 
 pub use counts::SubscriberCountCache;

@@ -1,6 +1,6 @@
 //! v3: the client API, the admin API and Muster's extensions.
 
-mod address;
+pub(super) mod address;
 mod admin;
 mod bindings;
 mod client;

@@ -1,4 +1,6 @@
-//! The publications that the other members retain. Only the member that had a connection knows of its end.
+//! Drains beside members of 0.6.0. The release after 0.7.0 deletes this module.
+//!
+//! Those members do not replicate retention, so only the member that had a connection knows of its end.
 //!
 //! Members report publications and not instances, because a client that has moved leaves a publication of
 //! the same instance on several members. None of them can tell alone that all those connections have ended.
@@ -6,8 +8,8 @@
 use crate::http::NamingApi;
 use muster_cluster::{Aggregated, BoundedList, MissingMember, RequestKind};
 use muster_core::cluster::PublicationKey;
-use muster_core::naming::RetainedPublications;
-use muster_core::{Millis, ServiceKey};
+use muster_core::naming::{OriginKind, Origins, RetainedPublications, ServiceSnapshot};
+use muster_core::{Instance, Millis, ServiceKey};
 use std::sync::Arc;
 
 /// Requests the publications that a member retains in the given services.
@@ -21,7 +23,11 @@ const SERVICES_PER_STEP: usize = 64;
 type Response = BoundedList<(PublicationKey, Millis)>;
 
 /// Asks all other members what they retain in `services`.
-pub(crate) async fn fetch(app: &NamingApi, services: &[&ServiceKey]) -> Aggregated<RetainedPublications> {
+pub(crate) async fn fetch(app: &NamingApi, services: &[ServiceKey]) -> Aggregated<RetainedPublications> {
+    let has_ephemeral = |key: &&ServiceKey| {
+        app.published().get(key).is_some_and(|found| found.snapshot.instances.iter().any(|one| one.ephemeral))
+    };
+    let services: Vec<_> = services.iter().filter(has_ephemeral).collect();
     let mut retained = RetainedPublications::new();
     let mut missing = Vec::new();
     for services in services.chunks(SERVICES_PER_REQUEST) {
@@ -35,6 +41,16 @@ pub(crate) async fn fetch(app: &NamingApi, services: &[&ServiceKey]) -> Aggregat
         }
     }
     Aggregated { value: retained, missing: MissingMember::merge(missing) }
+}
+
+/// Counts the replacements as 0.6.0 does.
+pub(super) fn available_elsewhere(
+    service: &ServiceSnapshot,
+    origins: &Origins,
+    is_here: impl Fn(&Instance) -> bool,
+) -> usize {
+    let called = service.served().filter(|one| one.enabled && one.healthy && one.weight > 0.0);
+    called.filter(|one| !is_here(one) && origins.of(one).kind != OriginKind::Retained).count()
 }
 
 /// Handles [`RETAINED`].

@@ -1,10 +1,14 @@
 //! `muster instance drain`: disables all instances of a host, or enables them again.
 
+mod previous_release;
+
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
-use crate::{Failure, eprint_line, origin, print_line, warn};
-use muster_api::common::MissingMember;
-use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
+use crate::{Failure, eprint_line, origin, print_line};
+use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT};
+use muster_api::naming::{
+    AddressInstance, AddressInstances, DrainAddress, GetAddress, ReadConsistency, describe_refusals,
+};
 use muster_base::escape;
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
@@ -26,7 +30,7 @@ pub(crate) struct DrainArgs {
     /// Remove the overrides that disable the instances
     #[arg(long)]
     undo: bool,
-    /// Disable even the last healthy instances of a service
+    /// Disable even instances that have no replacement
     #[arg(long, conflicts_with = "undo")]
     force: bool,
     /// List the instances, and change nothing
@@ -45,25 +49,21 @@ fn address(text: &str) -> Result<(String, Option<u16>), &'static str> {
     address.ok_or("expected HOST, HOST:PORT or [IPV6]:PORT")
 }
 
-fn is_copied(found: &AddressInstance) -> bool {
-    origin::source(found.instance.origin.as_ref()).is_some()
-}
-
 impl DrainArgs {
     fn client(&self, found: &AddressInstance) -> ServiceClient<'_> {
-        let key = ServiceKey::new(&found.namespace_id, &found.group_name, &found.service_name);
-        ServiceClient { server: &self.server, key }
+        ServiceClient { server: &self.server, key: found.service() }
     }
 
     fn label(&self, found: &AddressInstance) -> String {
         escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
     }
 
-    /// An instance that its client has disabled needs the override too, because the client may enable it
-    /// again. A copied one gets none, because the override would outlast the drain in its source.
     fn needs_change(&self, found: &AddressInstance) -> bool {
-        let is_drained = found.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false));
-        if self.undo { is_drained } else { !is_drained && !is_copied(found) }
+        if self.undo { found.is_drained() } else { found.needs_drain() }
+    }
+
+    const fn is_guarded(&self) -> bool {
+        !self.undo && !self.force
     }
 
     const fn outcome(&self) -> &'static str {
@@ -90,40 +90,60 @@ impl DrainArgs {
         )))
     }
 
-    fn check_last_instances(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
-        // An unhealthy instance counts too: a binding or the protection threshold may keep it in use.
-        let is_last =
-            |found: &&AddressInstance| found.available_elsewhere == 0 && found.instance.values.enabled;
-        let services: BTreeSet<_> = instances
-            .iter()
-            .filter(|found| !is_copied(found))
-            .filter(is_last)
-            .map(|found| self.client(found).label())
-            .collect();
-        if self.undo || self.force || services.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::failed(format!(
-            "nothing was disabled, because these services would have no healthy instance left: {}. Start \
-             others, or pass --force. An instance does not count if its weight is 0 or its client is gone, \
-             which `muster explain instance` shows as retained",
-            escape::line(&Vec::from_iter(services).join(", "))
-        )))
-    }
-
-    /// Only warns, because a drain must remain possible while a member is down.
-    fn warn_of_missing_members(&self, missing: &[MissingMember]) {
-        if self.undo || self.force {
-            return;
-        }
-        for MissingMember { member, reason, .. } in missing {
-            warn(format!(
-                "member {member} did not report which clients it has lost: {reason}. Check that the \
-                 services' other instances are running."
-            ));
+    /// Fails if the node reports that it would refuse the drain.
+    fn check_refusals(&self, host: &AddressInstances) -> Result<(), Failure> {
+        match host.drain_refusals.as_deref() {
+            _ if !self.is_guarded() => Ok(()),
+            None => previous_release::check_last_instances(&self.server, &host.instances),
+            Some([]) => Ok(()),
+            Some(refusals) => Err(Failure::failed(format!(
+                "nothing was disabled, because {}",
+                escape::line(&describe_refusals(refusals))
+            ))),
         }
     }
 
+    /// Returns the instances after a change.
+    async fn read_result(&self, request: &GetAddress) -> Result<Vec<AddressInstance>, Failure> {
+        let unknown =
+            |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
+        Ok(self.server.call(request).await.map_err(unknown)?.data.instances)
+    }
+
+    /// Asks the node for the drain, and returns the instances after it.
+    async fn drain(
+        &self,
+        request: &GetAddress,
+        before: &AddressInstances,
+    ) -> Result<Vec<AddressInstance>, Failure> {
+        let GetAddress { ip, port, namespace_id, .. } = request.clone();
+        match self.server.call(&DrainAddress { ip, port, namespace_id, force: self.force }).await {
+            Err(failure) if failure.error.is_unknown_route() => {
+                self.check_refusals(before)?;
+                self.change(&before.instances).await;
+                return self.read_result(request).await;
+            }
+            Err(failure) if failure.error.has_code(RESOURCE_CONFLICT) => return Err(failure.into()),
+            // The report names the instances that are left.
+            Err(failure) if failure.error.has_code(INSTANCE_ERROR) => {}
+            Err(failure) => eprint_line(&format!("muster: {}", escape::line(&failure.to_string()))),
+            Ok(_) => {}
+        }
+        let after = self.read_result(request).await?;
+        let wanted = before.instances.iter().filter(|found| found.needs_drain());
+        let wanted: BTreeSet<_> = wanted.map(|found| self.label(found)).collect();
+        for found in &after {
+            let label = self.label(found);
+            if found.is_drained() && wanted.contains(&label) {
+                print_line(&format!("Disabled {label}."));
+            } else if found.needs_drain() && !found.writable {
+                eprint_line(&format!("muster: {label}: you may not change that service"));
+            }
+        }
+        Ok(after)
+    }
+
+    /// Changes one instance at a time, without a guard.
     /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
     async fn change(&self, instances: &[AddressInstance]) {
         for found in instances.iter().filter(|found| self.needs_change(found)) {
@@ -203,15 +223,20 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
             print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));
         }
     }
-    arguments.check_last_instances(&before.instances)?;
-    arguments.warn_of_missing_members(&before.missing_members);
+    if arguments.is_guarded() {
+        previous_release::warn_of_missing_members(&before.missing_members);
+    }
     if arguments.dry_run {
+        arguments.check_refusals(&before)?;
         arguments.check_sources(&before.instances)?;
     } else {
-        arguments.change(&before.instances).await;
-        let unknown =
-            |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
-        arguments.report(&server.call(&request).await.map_err(unknown)?.data.instances)?;
+        let after = if arguments.undo {
+            arguments.change(&before.instances).await;
+            arguments.read_result(&request).await?
+        } else {
+            arguments.drain(&request, &before).await?
+        };
+        arguments.report(&after)?;
         let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
         ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
     }

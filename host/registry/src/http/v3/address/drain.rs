@@ -1,0 +1,118 @@
+//! A drain at the member that has received it.
+//!
+//! This member checks the permissions, and passes the drain to the leader until it sees the result itself.
+//! Both must find replacements, since either may be the first to know that an ephemeral one is gone.
+
+use super::host::{self, Host, HostState};
+use super::leader::{self, DrainOutcome, DrainRequest, MAX_CONCURRENT_WRITES};
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::router::HttpResult;
+use crate::http::{codes, reply};
+use futures_util::future::try_join_all;
+use http::StatusCode;
+use muster_api::naming::{AddressInstance, DrainAddress, describe_refusals};
+use muster_core::Millis;
+use muster_core::access::Action;
+use muster_raft::AuditContext;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+/// Time after which no attempt starts. It covers an election.
+const RETRY_TIMEOUT: Millis = Millis::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Time until a refusal is final in a cluster. A pass that the caller has seen may still be on its way here.
+const REPLICATION_GRACE: Millis = Millis::from_secs(1);
+
+pub(super) async fn run(call: &Call<'_>) -> HttpResult {
+    let DrainAddress { ip, port, namespace_id, force } = call.parse()?;
+    call.app.naming.read_barrier().await?;
+    let may_read_all = host::may_read_all(call, namespace_id.as_deref());
+    let host = Host::find(call, ip, port, namespace_id).await?;
+    let state = drain(call, &host, force).await?;
+    match shortfall(&state.instances, may_read_all) {
+        Some(text) => Err(ApiError::coded(StatusCode::UNPROCESSABLE_ENTITY, codes::INSTANCE_ERROR, text)),
+        None => Ok(reply::data_ok()),
+    }
+}
+
+/// Returns the state of the host once nothing is left that the caller may disable.
+async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, ApiError> {
+    let started = call.app.clock.now();
+    let mut effect = "nothing was disabled";
+    loop {
+        let elapsed = call.app.clock.now().since(started);
+        let outcome = match attempt(call, host, force).await {
+            Ok(ControlFlow::Break(state)) => return Ok(state),
+            Ok(ControlFlow::Continue(outcome)) => outcome,
+            Err(error) => error.into(),
+        };
+        if !matches!(outcome, DrainOutcome::Refused(_)) {
+            effect = "the drain may have disabled only some instances";
+        }
+        let unfinished =
+            |reason: &str| ApiError::server_error(&format!("{effect}, so run it again: {reason}"));
+        match outcome {
+            DrainOutcome::Refused(refusals)
+                if elapsed >= REPLICATION_GRACE || call.app.peers.is_standalone() =>
+            {
+                let text = format!("{effect}, because {}", describe_refusals(&refusals));
+                return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+            }
+            DrainOutcome::Failed(reason) if elapsed >= RETRY_TIMEOUT => return Err(unfinished(&reason)),
+            DrainOutcome::Committed if elapsed >= RETRY_TIMEOUT => {
+                return Err(unfinished("this member has not seen all of them disabled"));
+            }
+            _ => tokio::time::sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+async fn attempt(
+    call: &Call<'_>,
+    host: &Host,
+    force: bool,
+) -> Result<ControlFlow<HostState, DrainOutcome>, ApiError> {
+    let naming = &call.app.naming;
+    naming.read_barrier().await?;
+    let state = host.state_for(call).await?;
+    let commands = state.drain_commands();
+    if commands.is_empty() {
+        return Ok(ControlFlow::Break(state));
+    }
+    if !force && !state.refusals.is_empty() {
+        return Ok(ControlFlow::Continue(DrainOutcome::Refused(state.refusals)));
+    }
+    if force || state.has_older_member {
+        for commands in commands.chunks(MAX_CONCURRENT_WRITES) {
+            let writes: Vec<_> = commands.iter().map(|one| naming.propose::<()>(one.clone())).collect();
+            try_join_all(writes).await?;
+        }
+        return Ok(ControlFlow::Continue(DrainOutcome::Committed));
+    }
+    let mut host = host.clone();
+    host.services.retain(|key| call.principal.allows(Action::Write, &key.into()));
+    let actor = AuditContext::current().map(|context| context.actor().clone());
+    Ok(ControlFlow::Continue(leader::submit(call.app, &DrainRequest { host, actor }).await))
+}
+
+/// Returns why a drain that has made all its writes is no success.
+fn shortfall(instances: &[AddressInstance], may_read_all: bool) -> Option<String> {
+    let is_enabled_in_source = |found: &&AddressInstance| {
+        found.is_copied() && found.instance.registered.as_ref().unwrap_or(&found.instance.values).enabled
+    };
+    let copied = instances.iter().filter(is_enabled_in_source).count();
+    let forbidden = instances.iter().filter(|found| found.needs_drain()).count();
+    let total = instances.len();
+    if forbidden > 0 {
+        Some(format!("{forbidden} of {total} were not disabled, because you may not change their services"))
+    } else if copied > 0 {
+        Some(format!("{copied} of {total} are copied from another registry: disable them there"))
+    } else if !may_read_all {
+        Some(format!(
+            "{total} are disabled, but services that you may not read may have more; pass namespaceId"
+        ))
+    } else {
+        (total == 0).then(|| "there is no instance at this address".into())
+    }
+}

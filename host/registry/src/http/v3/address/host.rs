@@ -1,0 +1,181 @@
+//! Finds the instances of a host, and their replacements.
+
+use super::previous_release;
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::{NamingApi, long_reply};
+use crate::naming::NamingError;
+use muster_api::naming::{AddressInstance, CheckProgress, DrainRefusal, InstanceState};
+use muster_cluster::{Aggregated, MissingMember};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::naming::{Naming, Origins, OverriddenInstance, ServiceSnapshot, UnfitReplacements};
+use muster_core::persist::Command;
+use muster_core::{Instance, ServiceKey};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+
+/// Maximum number of services whose overrides are read in one step of the naming loop.
+const SERVICES_PER_STEP: usize = 64;
+
+/// An address, and services that have instances there.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Host {
+    ip: String,
+    /// An IPv6 address has several spellings.
+    ipv6: Option<Ipv6Addr>,
+    port: Option<u16>,
+    pub(super) services: Vec<ServiceKey>,
+}
+
+/// A member's view of a [`Host`].
+#[derive(Default)]
+pub(super) struct HostState {
+    pub(super) instances: Vec<AddressInstance>,
+    pub(super) refusals: Vec<DrainRefusal>,
+    pub(super) has_older_member: bool,
+    pub(super) missing: Vec<MissingMember>,
+}
+
+/// Returns whether the caller may read every service of a namespace, or else of all namespaces.
+pub(super) fn may_read_all(call: &Call<'_>, namespace: Option<&str>) -> bool {
+    call.principal
+        .allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, namespace.unwrap_or("*")))
+}
+
+impl Host {
+    /// Searches the services that the caller may read.
+    pub(super) async fn find(
+        call: &Call<'_>,
+        ip: String,
+        port: Option<u16>,
+        namespace: Option<String>,
+    ) -> Result<Self, ApiError> {
+        let published = call.app.naming.published().clone();
+        let principal = call.principal.clone();
+        let search = move || {
+            let mut host = Self { ipv6: ip.parse().ok(), ip, port, services: Vec::new() };
+            for service in published.all() {
+                let key = &service.snapshot.key;
+                if namespace.as_ref().is_none_or(|id| id == key.namespace())
+                    && service.snapshot.instances.iter().any(|one| host.has(one))
+                    && principal.allows(Action::Read, &key.into())
+                {
+                    host.services.push(key.clone());
+                }
+            }
+            host.services.sort_unstable();
+            host
+        };
+        Ok(call.app.lists.catalog().offload(&long_reply::caller(call), search).await?)
+    }
+
+    fn has(&self, instance: &Instance) -> bool {
+        self.port.is_none_or(|port| port == instance.port)
+            && (instance.ip.eq_ignore_ascii_case(&self.ip)
+                || (self.ipv6.is_some() && instance.ip.parse().ok() == self.ipv6))
+    }
+
+    /// Like [`Self::state`], with the caller's permissions.
+    pub(super) async fn state_for(&self, call: &Call<'_>) -> Result<HostState, NamingError> {
+        let mut state = self.state(call.app).await?;
+        for found in &mut state.instances {
+            found.writable = call.principal.allows(Action::Write, &(&found.service()).into());
+        }
+        Ok(state)
+    }
+
+    /// Returns this member's view, in which all instances are writable.
+    pub(super) async fn state(&self, app: &NamingApi) -> Result<HostState, NamingError> {
+        let has_older_member = app.naming.step(|naming, _| naming.has_older_member()).await?;
+        let mut state = HostState { has_older_member, ..HostState::default() };
+        let mut reported = None;
+        if has_older_member {
+            let Aggregated { value, missing } = previous_release::fetch(app, &self.services).await;
+            reported = Some(Arc::new(value));
+            state.missing = missing;
+        }
+        for services in self.services.chunks(SERVICES_PER_STEP) {
+            let keys = services.to_vec();
+            let reported = reported.clone();
+            let read = move |naming: &mut Naming, now| -> Vec<_> {
+                let origins = |key| match &reported {
+                    Some(reported) => naming.origins_with(now, key, reported),
+                    None => naming.origins(now, key),
+                };
+                keys.iter().map(|key| (naming.overridden_instances(key), origins(key))).collect()
+            };
+            let details = app.naming.step(read).await?;
+            for (key, (overridden, origins)) in services.iter().zip(details) {
+                // Read after the origins, or an instance that expires in between would seem registered.
+                if let Some(service) = app.published().get(key) {
+                    state.add(self, &service.snapshot, &overridden, &origins);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(state)
+    }
+}
+
+impl HostState {
+    fn add(
+        &mut self,
+        host: &Host,
+        service: &ServiceSnapshot,
+        overridden: &BTreeMap<String, OverriddenInstance>,
+        origins: &Origins,
+    ) {
+        let key = &service.key;
+        let replacements = service.replacements(|one| host.has(one) || origins.is_departing(one));
+        let older_count = self
+            .has_older_member
+            .then(|| previous_release::available_elsewhere(service, origins, |one| host.has(one)));
+        let mut irreplaceable = None;
+        for instance in service.instances.iter().filter(|one| host.has(one)) {
+            let overridden = overridden.get(&instance.metadata_id());
+            let found = AddressInstance {
+                namespace_id: key.namespace().to_owned(),
+                group_name: key.group().to_owned(),
+                service_name: key.name().to_owned(),
+                writable: true,
+                available_elsewhere: older_count.unwrap_or_else(|| replacements.count_for(instance)),
+                instance: InstanceState {
+                    registered: overridden.map(|one| (&*one.registered).into()),
+                    overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                    origin: Some(origins.of(instance)),
+                    check: CheckProgress::of(service, instance),
+                    ..InstanceState::from(&**instance)
+                },
+            };
+            if found.lacks_replacement() {
+                irreplaceable = Some(instance);
+            }
+            self.instances.push(found);
+        }
+        let others = service.instances.iter().map(|one| &**one).filter(|one| !host.has(one));
+        self.refusals.extend(irreplaceable.map(|drained| DrainRefusal {
+            namespace_id: key.namespace().to_owned(),
+            group_name: key.group().to_owned(),
+            service_name: key.name().to_owned(),
+            others: UnfitReplacements::count(drained, others, origins),
+        }));
+    }
+
+    /// Returns the writes that a drain still has to make.
+    pub(super) fn drain_commands(&self) -> Vec<Command> {
+        let disable = |found: &AddressInstance| {
+            let InstanceState { ip, port, cluster_name, .. } = &found.instance;
+            let instance = Instance { cluster: cluster_name.as_str().into(), ..Instance::new(ip, *port) };
+            Command::PatchOverlay {
+                service: found.service(),
+                metadata_id: instance.metadata_id(),
+                enabled: Some(false),
+                weight: None,
+                metadata: None,
+            }
+        };
+        self.instances.iter().filter(|found| found.writable && found.needs_drain()).map(disable).collect()
+    }
+}

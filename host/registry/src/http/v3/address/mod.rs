@@ -1,0 +1,43 @@
+//! `/v3/admin/muster/address`: the instances of one host in all services, and their drain.
+
+mod drain;
+mod host;
+mod leader;
+mod previous_release;
+
+use crate::http::call::Call;
+use crate::http::router::{HttpResult, Table};
+use crate::http::{NamingApi, long_reply, reply};
+use host::Host;
+use muster_api::naming::{AddressInstances, DrainAddress, GetAddress, ReadConsistency};
+use muster_cluster::{RequestHandlers, missing_members};
+use muster_protocols::async_handler;
+use muster_protocols::http::V3;
+use std::sync::Arc;
+
+pub(super) fn routes(table: &mut Table<'_>) {
+    table.route::<GetAddress>(V3, async_handler!(list));
+    table.route::<DrainAddress>(V3, async_handler!(drain::run));
+}
+
+pub(crate) fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
+    handlers.register_with(leader::DRAIN, api, leader::respond);
+    handlers.register_with(previous_release::RETAINED, api, previous_release::respond);
+}
+
+async fn list(call: &Call<'_>) -> HttpResult {
+    let GetAddress { ip, port, namespace_id, consistency } = call.parse()?;
+    match consistency {
+        Some(ReadConsistency::Strong) => call.app.naming.read_barrier().await?,
+        Some(ReadConsistency::Local) | None => call.app.lists.ensure_all_current()?,
+    }
+    let complete = host::may_read_all(call, namespace_id.as_deref());
+    let state = Host::find(call, ip, port, namespace_id).await?.state_for(call).await?;
+    let list = AddressInstances {
+        complete,
+        instances: state.instances,
+        drain_refusals: Some(state.refusals),
+        missing_members: missing_members(state.missing),
+    };
+    long_reply::json(call, list.instances.len(), reply::enveloped(list)).await
+}
