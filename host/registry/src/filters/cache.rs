@@ -5,7 +5,7 @@ use super::subscribers::ListRecipient;
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
 use muster_core::ServiceKey;
-use muster_core::naming::{InstanceQuery, ServiceSnapshot};
+use muster_core::naming::{FilterInput, InstanceQuery, ServiceSnapshot};
 use muster_wasm::{FilterSubscriber, SnapshotCandidates, SubscriberReads};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -23,7 +23,10 @@ pub(super) struct CachedList {
     pub(super) revision: u64,
     /// The binding that produced the results.
     pub(super) binding: Arc<ActiveBinding>,
+    /// The query's result, which the indices of `results` refer to.
     pub(super) candidates: Arc<SnapshotCandidates>,
+    /// The list with the failing instances, if the result omits any. The filter gets this one first.
+    pub(super) with_failing: Option<(Arc<SnapshotCandidates>, FilterInput)>,
     pub(super) results: Mutex<Vec<(SubscriberReads, InstanceIndices)>>,
 }
 
@@ -63,12 +66,19 @@ impl PushFilters {
         if let Some(list) = cached {
             return (key, list);
         }
-        let selected = snapshot.select(&InstanceQuery { clusters: &recipient.clusters, ..*query });
-        let candidates = SnapshotCandidates::new(snapshot.key.clone(), selected.instances);
+        let query = InstanceQuery { clusters: &recipient.clusters, ..*query };
+        let view = |instances| Arc::new(SnapshotCandidates::new(snapshot.key.clone(), instances));
+        let input = snapshot.filter_input(&query);
+        let (listed, with_failing) = if input.has_omitted() {
+            (snapshot.select(&query).instances, Some((view(input.instances.clone()), input)))
+        } else {
+            (input.instances, None)
+        };
         let list = Arc::new(CachedList {
             revision: snapshot.revision,
             binding: Arc::clone(binding),
-            candidates: Arc::new(candidates),
+            candidates: view(listed),
+            with_failing,
             results: Mutex::default(),
         });
         let mut cache = lock(&self.0.cache);

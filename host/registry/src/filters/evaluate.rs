@@ -2,6 +2,7 @@
 
 use super::binding::ActiveBinding;
 use super::cache::{CachedList, ListKey};
+use super::rollout::{Selected, merge_reads};
 use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
@@ -10,7 +11,7 @@ use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::plugin::Selection;
 use muster_rollout::plugin_failures::{FailureKind, FailureSubject};
 use muster_settings::FilterPolicy;
-use muster_wasm::{FilterCall, PluginError, SubscriberReads};
+use muster_wasm::{FilterCall, PluginError, SnapshotCandidates, SubscriberReads};
 use std::sync::Arc;
 
 /// Maximum number of subscribers evaluated in one batch. The first is notified only when the last has a
@@ -132,14 +133,7 @@ impl PushFilters {
         if let Some(cached) = self.cached_result(binding, &list, recipient) {
             return cached;
         }
-        let call = FilterCall {
-            service: snapshot.key.clone(),
-            subscriber: recipient.subscriber.clone(),
-            candidates: list.candidates.clone(),
-            settings: binding.settings.load_full(),
-            deadline: binding.timeout,
-        };
-        match self.call_filter(binding, call, list.candidates.instances()).await {
+        match self.select(binding, &snapshot.key, &list, recipient).await {
             Ok((selection, inputs)) => {
                 let which = match selection {
                     Selection::All => None,
@@ -155,6 +149,36 @@ impl PushFilters {
             }
             Err(error) => self.fallback_result(binding, &key, recipient, &list, &error),
         }
+    }
+
+    /// Returns the filter's selection from the query's result. It also sees the failing instances that the
+    /// result omits. If it selects only those, it is called again without them.
+    async fn select(
+        &self,
+        binding: &ActiveBinding,
+        service: &ServiceKey,
+        list: &CachedList,
+        recipient: &ListRecipient,
+    ) -> Result<Selected, PluginError> {
+        let call = |candidates: &Arc<SnapshotCandidates>| FilterCall {
+            service: service.clone(),
+            subscriber: recipient.subscriber.clone(),
+            candidates: candidates.clone(),
+            settings: binding.settings.load_full(),
+            deadline: binding.timeout,
+        };
+        let mut discarded = None;
+        if let Some((candidates, input)) = &list.with_failing {
+            let (selection, reads) =
+                self.call_filter(binding, call(candidates), candidates.instances()).await?;
+            let Selection::Only(indices) = &selection else { return Ok((selection, reads)) };
+            if let Some(indices) = input.to_result_indices(indices) {
+                return Ok((Selection::Only(indices), reads));
+            }
+            discarded = Some((selection, reads));
+        }
+        let selected = self.call_filter(binding, call(&list.candidates), list.candidates.instances()).await?;
+        Ok(merge_reads((selected, discarded)))
     }
 
     /// Applies the fault policy after a failed call.

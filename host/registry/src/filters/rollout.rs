@@ -21,7 +21,7 @@ const MIN_SERVICE_CALLS: usize = 8;
 const MAX_SERVICE_CALLS: usize = 512;
 const OVERLOAD_DELAY: Duration = Duration::from_secs(1);
 
-type Selected = (Selection, SubscriberReads);
+pub(super) type Selected = (Selection, SubscriberReads);
 
 impl PushFilters {
     /// Calls the filter of `binding`, supervised by its previous version if it is in probation.
@@ -54,9 +54,9 @@ impl PushFilters {
     }
 }
 
-/// Adds the attributes that the other version read: the comparison holds only for subscribers that
-/// neither tells apart.
-fn merge_reads(((selection, mut reads), other): (Selected, Option<Selected>)) -> Selected {
+/// Adds the attributes that another call read: a result that depends on both holds only for subscribers
+/// that neither tells apart.
+pub(super) fn merge_reads(((selection, mut reads), other): (Selected, Option<Selected>)) -> Selected {
     let SubscriberReads { address, app, agent, labels } = other.map(|(_, reads)| reads).unwrap_or_default();
     for (known, read) in [(&mut reads.address, address), (&mut reads.app, app), (&mut reads.agent, agent)] {
         *known = known.take().or(read);
@@ -106,7 +106,7 @@ pub async fn current_calls(
         for (is_repeated, ListRecipient { clusters, subscriber }) in recipients.into_iter().take(limit) {
             let instances = lists.entry(clusters).or_insert_with_key(|clusters| {
                 let query = InstanceQuery { clusters, enabled_only: true, ..InstanceQuery::default() };
-                snapshot.select(&query).instances.into()
+                snapshot.filter_input(&query).instances.into()
             });
             let service = snapshot.key.clone();
             let instances = instances.clone();
