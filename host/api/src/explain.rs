@@ -3,6 +3,7 @@
 use crate::common::{MissingMember, ServiceParams};
 use crate::naming::{CheckSource, InstanceOrigin, InstanceOverrides, InstanceValues};
 use crate::views::{CheckOutcome, ServiceName};
+use muster_core::check_state::CheckState;
 use serde_json::{Number, Value};
 use std::collections::BTreeMap;
 
@@ -43,13 +44,19 @@ types! {
         pub checker: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_source: Option<CheckSource>,
+        /// Absent if it is not checked. While a member runs 0.6.0, it is absent or `failing`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub check_state: Option<CheckState>,
+        /// Whether its check has given no verdict for 30 s.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub unverified: bool,
         /// The port that is probed, unless it is that of the instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_port: Option<u16>,
         /// Whether its check leaves it out, because it is registered in a batch.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub skipped_batch: bool,
-        /// Whether clients get it as healthy because no instance passes the check of its binding.
+        /// Whether clients get it as healthy because no passing instance replaces it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub spared: bool,
         #[serde(default)]
@@ -159,7 +166,8 @@ types! {
     /// The state of an instance in the unfiltered list of a service.
     pub struct ListPresence {
         pub shown: bool,
-        #[schemars(with = "Option<String>", extend("enum" = ["clusters", "disabled", "unhealthy", null]))]
+        #[schemars(with = "Option<String>")]
+        #[schemars(extend("enum" = ["clusters", "disabled", "held-back", "unhealthy", "failing", null]))]
         pub left_out_by: Option<ListStepKind>,
     }
 
@@ -218,15 +226,21 @@ types! {
         pub cluster_name: String,
         pub healthy: bool,
         pub enabled: bool,
+        /// Absent if it is not checked.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub check_state: Option<CheckState>,
         pub shown: bool,
         pub shown_healthy: Option<bool>,
         #[schemars(with = "Option<String>")]
-        #[schemars(extend("enum" = ["clusters", "disabled", "unhealthy", "filter", null]))]
+        #[schemars(extend(
+            "enum" = ["clusters", "disabled", "held-back", "unhealthy", "failing", "filter", null]
+        ))]
         pub left_out_by: Option<ListStepKind>,
     }
 
     /// A step of the selection.
     /// `protection` and `filter` have further fields; `filter` is present only if one is bound.
+    /// `held-back` and `failing` are present only if they leave out an instance.
     pub struct ListStep {
         pub step: ListStepKind,
         pub left: usize,
@@ -283,8 +297,10 @@ codes! {
     pub enum ListStepKind {
         Clusters,
         Disabled,
+        HeldBack,
         Unhealthy,
         Protection,
+        Failing,
         Filter,
         #[serde(other)]
         #[schemars(skip)]
@@ -297,8 +313,10 @@ impl ListStepKind {
         match self {
             Self::Clusters => "clusters",
             Self::Disabled => "disabled",
+            Self::HeldBack => "held-back",
             Self::Unhealthy => "unhealthy",
             Self::Protection => "protection",
+            Self::Failing => "failing",
             Self::Filter => "filter",
             Self::Unknown => "unknown",
         }

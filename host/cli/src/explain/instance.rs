@@ -2,12 +2,13 @@
 
 use super::{check_source, format_duration, health_name};
 use crate::columns::{table, with_header};
-use crate::output::pairs;
+use crate::output::{count, pairs};
 use crate::{origin, overrides};
 use muster_api::explain::{
-    CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ProbeState, ProtectionState,
-    ThresholdComparison,
+    CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ListStepKind, ProbeState,
+    ProtectionState, ThresholdComparison,
 };
+use muster_core::check_state::{CheckState, NO_VERDICT_TIMEOUT};
 
 /// The parameters that are durations.
 const TIMES: [&str; 6] =
@@ -27,6 +28,7 @@ pub(super) fn as_text(data: &InstanceExplanation) -> String {
     if let (Some(source), Some(_)) = (&data.check_source, &data.checker) {
         rows.push(row("source", check_source(source)));
     }
+    rows.extend(data.check_state.map(|state| row("state", check_state(state, data))));
     if !data.published_facts.is_empty() {
         let stale = if data.facts_stale {
             " (stale: the check is inconclusive, or this member cannot write)"
@@ -64,7 +66,7 @@ fn row(name: &str, text: String) -> Vec<String> {
 }
 
 /// Returns whether clients get the instance as healthy only because of the protection threshold
-/// or its binding.
+/// or for lack of a replacement.
 fn is_protected(data: &InstanceExplanation) -> bool {
     !data.healthy && data.effective_healthy == Some(true) && data.list.as_ref().is_some_and(|list| list.shown)
 }
@@ -74,7 +76,7 @@ fn health(data: &InstanceExplanation) -> String {
         return health_name(data.healthy).to_owned();
     }
     if data.spared {
-        return "unhealthy; clients still get it, because no instance passes the check of its binding".into();
+        return "unhealthy; clients still get it, because no passing instance replaces it".into();
     }
     let cause = match data.protection.as_ref().and_then(|protection| protection.comparison.as_ref()) {
         None | Some(ThresholdComparison { healthy: 0, .. }) => "no instance is healthy",
@@ -83,9 +85,24 @@ fn health(data: &InstanceExplanation) -> String {
     format!("unhealthy; clients still get it, because {cause} (protection threshold)")
 }
 
+fn check_state(state: CheckState, data: &InstanceExplanation) -> String {
+    match state {
+        CheckState::Pending if data.unverified => {
+            format!("pending: its check has given no verdict for {} s", NO_VERDICT_TIMEOUT.0 / 1_000)
+        }
+        CheckState::Pending => "pending: it has not passed since it registered, or its check changed".into(),
+        CheckState::Passing => "passing".into(),
+        CheckState::Failing => "failing".into(),
+        CheckState::Unknown => "unknown".into(),
+    }
+}
+
 fn lists(list: Option<&ListPresence>) -> String {
     match list {
         Some(ListPresence { shown: true, .. }) => "shown".into(),
+        Some(ListPresence { left_out_by: Some(ListStepKind::HeldBack), .. }) => {
+            "not shown: held back until its first pass (--readiness)".into()
+        }
         Some(ListPresence { left_out_by: Some(step), .. }) => format!("not shown: {}", step.as_str()),
         _ => "not published yet".into(),
     }
@@ -154,7 +171,9 @@ fn verdicts(probe: &ProbeState, now: u64) -> Vec<Vec<String>> {
 }
 
 fn counts(data: &InstanceExplanation, probe: &ProbeState) -> String {
-    if data.healthy {
+    if data.healthy && data.check_state == Some(CheckState::Pending) {
+        format!("one pass needed; {} so far", count(probe.failures as usize, "failure"))
+    } else if data.healthy {
         format!("{} of {} failures needed to become unhealthy", probe.failures, data.profile.fall.value)
     } else {
         format!("{} of {} passes needed to become healthy", probe.passes, data.profile.rise.value)
@@ -180,7 +199,6 @@ fn damping(profile: &CheckProfile, probe: &ProbeState) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_api::explain::ListStepKind;
     use serde_json::{Value, json};
 
     fn data() -> InstanceExplanation {

@@ -8,6 +8,7 @@ use muster_api::explain::{
     ExplainedInstance, ExplainedQuery, ExplainedSubscriber, FilterFault, FilterInputs, FilterStep,
     ListExplanation, ListStep, ListStepKind,
 };
+use muster_core::check_state::CheckState;
 
 pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &ListExplanation) -> String {
     let mut rows = vec![
@@ -37,7 +38,9 @@ fn describe_step(step: &ListStep, query: &ExplainedQuery) -> String {
     match (step.step, &step.filter) {
         (ListStepKind::Clusters, _) if query.clusters.trim().is_empty() => format!("{counts}: requested all"),
         (ListStepKind::Clusters, _) => format!("{counts}: requested {}", query.clusters),
-        (ListStepKind::Unhealthy, _) if !query.healthy_only => {
+        (ListStepKind::HeldBack, _) => format!("{counts}: new instances get no calls until their first pass"),
+        (ListStepKind::Failing, _) => format!("{counts}: their check hides failing instances"),
+        (ListStepKind::Unhealthy, _) if !query.healthy_only && step.left_out == Some(0) => {
             format!("{counts}: unhealthy instances were requested too")
         }
         (ListStepKind::Protection, _) => protection(step.protection.as_ref()),
@@ -98,9 +101,11 @@ fn instance(instance: &ExplainedInstance) -> Vec<String> {
         None if reported != shown => format!("shown as {shown}"),
         None => "shown".to_owned(),
     };
+    let is_pending = instance.healthy && instance.check_state == Some(CheckState::Pending);
+    let health = if is_pending { "pending" } else { reported };
     let mark = if instance.shown { "*" } else { "" };
     let address = format!("{}:{}", instance.ip, instance.port);
-    vec![mark.into(), address, instance.cluster_name.clone(), reported.into(), list]
+    vec![mark.into(), address, instance.cluster_name.clone(), health.into(), list]
 }
 
 #[cfg(test)]

@@ -57,6 +57,8 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Instanc
         judged_by: None,
         checker: found.checker.clone(),
         check_source: Some(found.check_source.clone().into()),
+        check_state: found.instance.check_state(),
+        unverified: found.instance.check.lacks_verdicts(),
         check_port: found.check_port.filter(|port| *port != found.instance.port),
         skipped_batch: found.is_skipped_batch,
         spared: false,
@@ -124,7 +126,8 @@ pub(super) fn add_list_state(
     let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
     view.protection = Some(protection(query.protection, trace.threshold));
     view.spared = snapshot.is_spared(listed);
-    view.effective_healthy = Some(view.spared || listed.is_shown_healthy(protected));
+    let is_admitted = !snapshot.is_held_back(listed);
+    view.effective_healthy = Some(is_admitted && (view.spared || listed.is_shown_healthy(protected)));
     view.list = Some(ListPresence { shown: excluded_by.is_none(), left_out_by: excluded_by.map(step_kind) });
 }
 
@@ -138,13 +141,26 @@ pub(super) fn list_view(
     let step = |step, left, left_out| ListStep { step, left, left_out, protection: None, filter: None };
     let mut remaining = snapshot.instances.len();
     let mut steps = Vec::new();
-    for cause in [ExclusionStep::ClusterFilter, ExclusionStep::Disabled, ExclusionStep::Unhealthy] {
-        let excluded = trace.exclusions.iter().filter(|exclusion| **exclusion == Some(cause)).count();
+    let count = |cause| trace.exclusions.iter().filter(|exclusion| **exclusion == Some(cause)).count();
+    for cause in [
+        ExclusionStep::ClusterFilter,
+        ExclusionStep::Disabled,
+        ExclusionStep::HeldBack,
+        ExclusionStep::Unhealthy,
+    ] {
+        let excluded = count(cause);
         remaining -= excluded;
-        steps.push(step(step_kind(cause), remaining, Some(excluded)));
+        if excluded > 0 || cause != ExclusionStep::HeldBack {
+            steps.push(step(step_kind(cause), remaining, Some(excluded)));
+        }
     }
     let protection = Some(protection(query.protection, trace.threshold));
     steps.push(ListStep { protection, ..step(ListStepKind::Protection, remaining, None) });
+    // The filter sees these instances, but they are omitted whatever it selects.
+    if let failing @ 1.. = count(ExclusionStep::Failing) {
+        remaining -= failing;
+        steps.push(step(ListStepKind::Failing, remaining, Some(failing)));
+    }
     if let filter @ Some(_) = explanation.filter.as_ref().map(filter) {
         steps.push(ListStep { filter, ..step(ListStepKind::Filter, shown, Some(remaining - shown)) });
     }
@@ -160,6 +176,7 @@ pub(super) fn list_view(
 fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<ExplainedInstance> {
     let indices = explanation.filter.as_ref().and_then(|filter| filter.result.indices.as_deref());
     let protected = explanation.result.protected;
+    let mut shown = explanation.result.instances.iter();
     let mut position = 0_u32; // Index among the query's results.
     let render = |(instance, excluded_by): (&Arc<Instance>, &Option<ExclusionStep>)| {
         let mut excluded_by = excluded_by.map(step_kind);
@@ -174,10 +191,13 @@ fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<E
             cluster_name: instance.cluster.to_string(),
             healthy: instance.healthy,
             enabled: instance.enabled,
+            check_state: instance.check_state(),
             shown: excluded_by.is_none(),
             shown_healthy: excluded_by
                 .is_none()
-                .then_some(snapshot.is_spared(instance) || instance.is_shown_healthy(protected)),
+                .then(|| shown.next())
+                .flatten()
+                .map(|shown| shown.is_shown_healthy(protected)),
             left_out_by: excluded_by,
         }
     };
@@ -233,7 +253,9 @@ const fn step_kind(step: ExclusionStep) -> ListStepKind {
     match step {
         ExclusionStep::ClusterFilter => ListStepKind::Clusters,
         ExclusionStep::Disabled => ListStepKind::Disabled,
+        ExclusionStep::HeldBack => ListStepKind::HeldBack,
         ExclusionStep::Unhealthy => ListStepKind::Unhealthy,
+        ExclusionStep::Failing => ListStepKind::Failing,
     }
 }
 
