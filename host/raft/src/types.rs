@@ -225,6 +225,7 @@ mod tests {
             (Command::BindCheck { scope, check: None, evict: None }, MIN_COMMAND_LEVEL),
             (Command::Access(delete_user.clone()), MIN_COMMAND_LEVEL),
             (Command::AccessKeepingRoles(delete_user), MAX_COMMAND_LEVEL),
+            (Command::RecordChecks(Vec::new()), MAX_COMMAND_LEVEL),
         ] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {

@@ -4,6 +4,7 @@
 use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
 use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
 use muster_core::check_binding::BindingScope;
+use muster_core::check_state::{CheckUpdate, Finding};
 use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
@@ -14,7 +15,7 @@ use muster_core::persist::{
     RowKey,
 };
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
-use muster_core::{Instance, Metadata, Millis, Overlay, ServiceKey};
+use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use muster_raft::backup::FileChunk;
 use muster_raft::offline::RestoreObserver;
 use muster_raft::{CommittedChanges, RaftOptions, Store};
@@ -255,6 +256,14 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             role: "vacant".into(),
             user: Some("dana".into()),
         })),
+        Command::RecordChecks(vec![CheckUpdate {
+            service: orders(),
+            client: ClientId::address("10.0.0.2", 3306, false),
+            position: 0,
+            metadata_id: "10.0.0.2:3306:EAST".into(),
+            registration: None,
+            finding: Finding::Passed { revision: "5f3a.1".into(), has_role: true },
+        }]),
     ]
 }
 
