@@ -107,6 +107,11 @@ impl Scope {
 
     /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
     pub fn describe(&self) -> String {
+        format!("settings: {}", self.names())
+    }
+
+    /// Formats the parts that are set: `group=G service=s`, or `everywhere`.
+    pub fn names(&self) -> String {
         let Self { namespace, group, service, cluster, data_id } = self;
         let named = [
             ("namespace", namespace),
@@ -117,7 +122,7 @@ impl Scope {
         ];
         let parts: Vec<_> =
             named.iter().filter_map(|(key, names)| Some(format!("{key}={}", names.text()?))).collect();
-        format!("settings: {}", if parts.is_empty() { "everywhere".to_owned() } else { parts.join(" ") })
+        if parts.is_empty() { "everywhere".to_owned() } else { parts.join(" ") }
     }
 }
 

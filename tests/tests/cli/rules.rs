@@ -104,7 +104,9 @@ fn filters_are_bound_by_pattern_and_the_most_specific_applies() {
     exits(&node, 0, "plugin unbind subset --service shop-eu-*");
     assert_eq!(listed(), [1, 1, 3, 4]);
     exits(&node, 0, "plugin bind subset --service wbe-*");
-    prints(&node, 0, "status", "a binding of the filter subset matches no service");
+    prints(&node, 0, "status", "service=wbe-* matches no service");
+    exits(&node, 0, "check bind TCP --service hsop");
+    prints(&node, 0, "status", "check TCP to namespace=public service=hsop matches no service");
 }
 
 #[test]

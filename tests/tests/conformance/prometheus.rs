@@ -69,9 +69,10 @@ fn o016_o017_paths_select_all_instances_a_namespace_or_a_service() {
     for path in ["/namespaceId/public/orders", "/namespaceId/public/service", "/namespaceId/%ff"] {
         get(path).has(404, "expected /prometheus");
     }
+    let named = r#"muster_service_down{namespace="public",group="G",service="orders"}"#;
     assert_eq!(
-        ["muster_unhealthy_instances", "muster_services_down"].map(|name| node.metric(name)),
-        [1.0; 2]
+        ["muster_unhealthy_instances", "muster_services_down", named].map(|name| node.metric(name)),
+        [1.0; 3]
     );
 }
 

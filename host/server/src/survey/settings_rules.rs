@@ -40,7 +40,8 @@ impl RuleChecker {
             }
         }
         for (plugin, binding) in self.binder.desired.filter_bindings() {
-            let rule = format!("a binding of the filter {plugin}");
+            let scope = binding.effective_scope();
+            let rule = format!("the binding of the filter {plugin} to {}", scope.names());
             if binding.scope.has_star() && !binding.has_patterns {
                 warnings.push(warning(
                     "rule-unmatched",
@@ -48,17 +49,13 @@ impl RuleChecker {
                     "see `muster plugin filters`; bind it again once all members are upgraded, or unbind it",
                 ));
             } else {
-                scopes.push(RuleScope {
-                    rule,
-                    target: ScopeTarget::Services,
-                    scope: binding.effective_scope(),
-                });
+                scopes.push(RuleScope { rule, target: ScopeTarget::Services, scope });
             }
         }
         let checks = self.binder.naming.published().check_rules();
         scopes.extend(checks.bindings().iter().filter_map(|binding| {
             let kind = &binding.stored.check.as_ref()?.settings.checker.kind;
-            let rule = format!("a binding of the check {kind}");
+            let rule = format!("the binding of the check {kind} to {}", binding.stored.scope);
             Some(RuleScope { rule, target: ScopeTarget::Services, scope: binding.clusters.clone() })
         }));
         if !scopes.is_empty() {

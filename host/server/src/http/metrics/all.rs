@@ -42,6 +42,8 @@ metrics! { CURRENT:
         "Instances that are enabled and unhealthy";
     SERVICES_DOWN = Gauge "muster_services_down" []
         "Services that have enabled instances, but no healthy one";
+    SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
+        "Always 1: a service that `muster_services_down` counts; at most 1,000 services";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" []
         "Subscriptions of clients";
     CLIENTS = Gauge "muster_clients" []

@@ -20,7 +20,10 @@ use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks};
 use muster_config::ConfigService;
-use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
+use muster_core::ServiceKey;
+use muster_core::naming::{
+    DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters, Protection, ServiceStatus,
+};
 use muster_core::rollout::RolloutStage;
 use muster_dns::DnsResponder;
 use muster_events::HookStats;
@@ -112,8 +115,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         }
     }
     scrape.add_single(&all::LONGEST_STEP, naming.longest_step().as_secs_f64());
-    scrape.add_single(&all::UNHEALTHY, health.unhealthy_instances);
-    scrape.add_single(&all::SERVICES_DOWN, health.services_down);
+    health.write(&mut scrape);
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), naming.check_lateness());
     write_configs(&mut scrape, &app.configs);
     if let Some(migration) = app.configs.index().migration().current() {
@@ -164,10 +166,14 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))
 }
 
+/// Maximum number of series of `muster_service_down`.
+const MAX_NAMED_SERVICES: usize = 1_000;
+
 #[derive(Default)]
 struct HealthCounts {
     unhealthy_instances: usize,
-    services_down: usize,
+    /// Sorted, so that all members name the same ones.
+    services_down: Vec<ServiceKey>,
 }
 
 impl HealthCounts {
@@ -175,12 +181,23 @@ impl HealthCounts {
     fn of(published: &PublishedServices) -> Self {
         let mut counts = Self::default();
         for service in published.all() {
-            let enabled = || service.snapshot.instances.iter().filter(|instance| instance.enabled);
-            let unhealthy = enabled().filter(|instance| !instance.healthy).count();
-            counts.unhealthy_instances += unhealthy;
-            counts.services_down += usize::from(unhealthy > 0 && unhealthy == enabled().count());
+            let summary = service.snapshot.summary(Protection::Off);
+            counts.unhealthy_instances += summary.unhealthy();
+            if summary.status == ServiceStatus::Down {
+                counts.services_down.push(service.snapshot.key.clone());
+            }
         }
+        counts.services_down.sort_unstable();
         counts
+    }
+
+    fn write(&self, scrape: &mut Scrape) {
+        scrape.add_single(&all::UNHEALTHY, self.unhealthy_instances);
+        scrape.add_single(&all::SERVICES_DOWN, self.services_down.len());
+        let mut series = scrape.metric(&all::SERVICE_DOWN);
+        for service in self.services_down.iter().take(MAX_NAMED_SERVICES) {
+            series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
+        }
     }
 }
 
