@@ -74,6 +74,10 @@ impl Deployment {
         SERVERS.iter().for_each(|part| self.start(part, &[]));
         (0..MEMBERS.len()).for_each(start_member);
         run(self.script().arg("provision"), START_DEADLINE);
+        // The applications of the tests share one account, and register services of any name.
+        let token = self.log_in(MEMBERS[0], "nacos").expect("the administrator logs in");
+        let grant = ["access", "role", "grant", "shop", "prod:*:naming/*", "w"];
+        run(&mut self.cli(MEMBERS[0], &token, &grant), START_DEADLINE);
     }
 
     /// Returns the example's `run` script, with this directory and network.
