@@ -217,6 +217,14 @@ impl ServiceClient<'_> {
         self.fetch(GetServiceState { consistency, registered: true, ..GetServiceState::default() }).await
     }
 
+    /// Like [`Self::current_state`], with the origin and the overrides of each instance.
+    pub async fn current_state_with_origins(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        let consistency = Some(ReadConsistency::Strong);
+        let options =
+            GetServiceState { consistency, registered: true, overrides: true, ..GetServiceState::default() };
+        self.fetch(options).await
+    }
+
     /// Like [`Self::state`], with the overrides of each instance.
     pub async fn state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
         self.fetch(GetServiceState { overrides: true, ..GetServiceState::default() }).await

@@ -170,8 +170,7 @@ impl DnsResponder {
     fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
         let mut result = snapshot.select(&self.lists.query("", false));
         // Nacos also applies the default threshold of 0 once no instance is healthy.
-        let has_threshold =
-            snapshot.metadata.as_ref().is_some_and(|metadata| metadata.protect_threshold > 0.0);
+        let has_threshold = snapshot.protect_threshold().is_some_and(|threshold| threshold > 0.0);
         let is_protected = result.protected && has_threshold;
         result.instances.retain(|instance| instance.is_shown_healthy(is_protected) && instance.weight > 0.0);
         result.instances

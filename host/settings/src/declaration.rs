@@ -10,7 +10,7 @@ use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::instance::{KEY_WARNING, Metadata};
 use muster_core::name_rules::NameRules;
-use muster_core::service::{CheckerTooLarge, ClusterSettings, KEY_KEEP, MAX_CHECKER_BYTES};
+use muster_core::service::{CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, MAX_CHECKER_BYTES};
 use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -172,7 +172,7 @@ fn service(
     let mut checks = BTreeMap::new();
     section.list("check", |section| {
         let cluster = cluster(section);
-        let check = check(section, file).with_batches(section.optional("batches"));
+        let check = service_check(section, file);
         if checks.insert(cluster.clone(), check).is_some() {
             section.problem("cluster", format!("cluster {cluster} already has a check"));
         }
@@ -194,6 +194,26 @@ fn service(
     let instances = instances.into_iter().flatten().collect();
     let key = ServiceKey::new(&namespace, &group, &service?);
     Some(DeclaredService { key, ephemeral, protect_threshold, metadata, checks, instances })
+}
+
+fn service_check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
+    let mut check = check(section, file).with_batches(section.optional("batches"));
+    // An explicit `false` is kept, since it has to override the stored value.
+    let hides = section.optional("hide-failing").map(|hides: bool| if hides { "true" } else { "false" });
+    check.metadata = check.metadata.iter().chain(hides.map(|hides| (KEY_HIDE_FAILING, hides))).collect();
+    reject_without_check(section, &check, &[("hide-failing", check.hides_failing())]);
+    check
+}
+
+/// Reports the `options` that are set although `check` probes nothing.
+fn reject_without_check(
+    section: &mut SectionReader<'_>,
+    check: &ClusterSettings,
+    options: &[(&'static str, bool)],
+) {
+    for (key, _) in options.iter().filter(|(_, is_set)| *is_set && check.checker.is_none()) {
+        section.problem(key, "needs a check, but the type is NONE");
+    }
 }
 
 fn binding_scope(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> BindingScope {
@@ -222,10 +242,17 @@ fn bound_check(section: &mut SectionReader<'_>, file: &Path) -> BoundCheck {
     let [rise, fall] =
         [("rise", RISE), ("fall", FALL)].map(|(key, (_, range))| section.optional_within(key, &range));
     let metadata = check_timing::to_metadata([interval, timeout, rise, fall]);
+    let settings = ClusterSettings { metadata, ..check(section, file) };
+    let readiness = section.get("readiness", false);
+    let threshold: Option<f64> = section.optional_within("protect-threshold", &(0.0..=1.0));
+    let options = [("readiness", readiness), ("protect-threshold", threshold.is_some())];
+    reject_without_check(section, &settings, &options);
     BoundCheck {
-        settings: ClusterSettings { metadata, ..check(section, file) },
+        settings,
         port_key: section.optional("port-key"),
         allow_empty: section.get("allow-empty", false),
+        readiness,
+        protect_threshold: threshold.map(|share| share as f32),
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 const BINDINGS: &str = "/nacos/v3/admin/muster/check/bindings";
 
-fn quick() -> Config {
+pub(super) fn quick() -> Config {
     let timing = [
         ("first-delay", "0s"),
         ("first-spread", "0s"),
@@ -152,7 +152,10 @@ fn binding_needs_its_whole_scope_and_privileged_settings_an_administrator() {
     post(
         &admin,
         "bind",
-        &binding("*", json!({"type": "HTTP", "token": MARKER, "headers": "A:${secret.token}"})),
+        &binding(
+            "*",
+            json!({"type": "HTTP", "path": "/up", "token": MARKER, "headers": "A:${secret.token}"}),
+        ),
     )
     .data();
     for action in ["unbind", "undo"] {
@@ -163,4 +166,16 @@ fn binding_needs_its_whole_scope_and_privileged_settings_an_administrator() {
     assert_eq!(owner.data(BINDINGS).as_array().map(Vec::len), Some(1));
     assert_eq!(reader.data(BINDINGS)[0]["previous"]["healthChecker"]["send"], "******");
     prints(&node, 0, "audit", "check binding namespace=prod service=shop-*");
+
+    // A binding becomes visible with the first of the owner's services that it covers.
+    exits(&node, 0, "instance register other 127.0.0.1:1 --ephemeral -n prod");
+    assert_eq!(owner.data(BINDINGS).as_array().map(Vec::len), Some(1));
+    exits(&node, 0, "instance register shop-a 127.0.0.1:1 --ephemeral -n prod");
+    let listed = &owner.data(BINDINGS)[1];
+    assert_eq!(listed["writable"], false);
+    let state = owner.data("/nacos/v3/admin/muster/service-state?namespaceId=prod&serviceName=shop-a");
+    for check in [&listed["check"], &state["checks"][0]] {
+        let shown = ["path", "token", "headers"].map(|key| &check["healthChecker"][key]);
+        assert_eq!(shown, ["/up", "******", "******"]);
+    }
 }

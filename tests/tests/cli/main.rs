@@ -4,6 +4,7 @@ mod apply_limits;
 mod approval;
 mod bindings;
 mod check_headers;
+mod check_options;
 mod config;
 mod config_apply;
 mod config_archives;

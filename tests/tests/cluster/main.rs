@@ -32,6 +32,7 @@ mod outsiders;
 mod overview;
 mod plugin_restarts;
 mod plugins;
+mod readiness;
 mod rollouts;
 mod secret_rotation;
 mod secrets;

@@ -11,7 +11,8 @@ pub const MAX_COMPARISON_MILLIS: u64 = 20_000;
 types! {
     /// List the check bindings in order of precedence, including removed ones that can be restored.
     ///
-    /// A caller sees those whose whole scope it may read.
+    /// A caller sees those whose whole scope it may read, and those whose scope has a service that it may
+    /// read.
     pub struct ListCheckBindings {}
 
     /// Probe the instances that a check binding would cover, and store nothing.
@@ -65,6 +66,13 @@ types! {
         /// Hide failing ephemeral instances even if none of their service passes.
         #[serde(default)]
         pub allow_empty: bool,
+        /// Give a new instance no calls until its first pass. The interval then defaults to 5 s, and the
+        /// timeout to 3 s.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub readiness: bool,
+        /// The protection threshold, 0 to 1, of the services whose own is 0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub protect_threshold: Option<f64>,
     }
 
     pub struct CheckBinding {
@@ -99,6 +107,9 @@ types! {
         pub covered: usize,
         /// Those that keep another check, which takes precedence.
         pub overridden: usize,
+        /// Those that are copied from another registry, and are never probed. Absent if there are none.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub copied: usize,
         pub passing: usize,
         /// Those that clients get as healthy, and that would fail.
         pub failing: usize,
@@ -131,9 +142,23 @@ impl BindingComparison {
     }
 }
 
+impl CheckDefinition {
+    /// Returns whether it has an option that release 0.6.0 rejects.
+    pub const fn has_new_options(&self) -> bool {
+        self.readiness || self.protect_threshold.is_some()
+    }
+}
+
+/// Widens a number without adding digits: 0.3 rather than 0.30000001192092896.
+pub fn decimal(number: f32) -> f64 {
+    number.to_string().parse().unwrap_or_else(|_| number.into())
+}
+
 /// Secrets are not redacted.
 impl From<&BoundCheck> for CheckDefinition {
-    fn from(BoundCheck { settings, port_key, allow_empty }: &BoundCheck) -> Self {
+    fn from(
+        BoundCheck { settings, port_key, allow_empty, readiness, protect_threshold }: &BoundCheck,
+    ) -> Self {
         let [interval_millis, timeout_millis, rise, fall] = check_timing::values(&settings.metadata);
         let fields =
             settings.checker.settings.iter().map(|(key, value)| (key.clone(), value.as_str().into()));
@@ -146,6 +171,8 @@ impl From<&BoundCheck> for CheckDefinition {
             rise,
             fall,
             allow_empty: *allow_empty,
+            readiness: *readiness,
+            protect_threshold: protect_threshold.map(decimal),
         }
     }
 }

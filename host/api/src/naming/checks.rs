@@ -17,7 +17,8 @@ types! {
         pub use_instance_port4_check: bool,
         /// A JSON object with `type` and the settings. `******` keeps a stored secret.
         pub health_checker: String,
-        /// A JSON object. The keys `muster.check.*` set the check's interval, timeout and thresholds.
+        /// A JSON object. The keys `muster.check.*` set the check's interval, timeout and thresholds, and
+        /// whether it hides failing instances.
         pub metadata: Option<String>,
         /// The `version` of `/v3/admin/muster/services/detail`. If it has changed, the response is 409.
         pub expected_version: Option<String>,
@@ -89,10 +90,16 @@ types! {
         pub facts: Vec<String>,
         /// The facts that are exported as metrics.
         pub metrics: Vec<String>,
+        /// Whether its binding gives a new instance no calls until its first pass.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub readiness: bool,
+        /// The protection threshold of its binding, which applies if that of the service is 0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub protect_threshold: Option<f64>,
     }
 
     /// The type of a checker, and its settings. Secrets are `******`.
-    /// A service shows only the type of a named or bound check.
+    /// A service shows only the type of a named check. Only its state has the settings of a bound one.
     pub struct HealthChecker {
         #[serde(rename = "type")]
         pub kind: String,

@@ -1,7 +1,8 @@
 //! `muster check`: manages the health checks that are bound to scopes.
 
-use super::dry_run::DryRunArgs;
-use super::service::settings_text;
+use super::dry_run::{DryRunArgs, warn_of_copies};
+use super::older_node;
+use super::service::{settings_text, share};
 use crate::arguments::{deadline, non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count, or_dash, rows};
@@ -16,6 +17,7 @@ use muster_command::namespaces;
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
 use muster_core::ids::PUBLIC;
+use muster_core::service::CheckerSettings;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -25,7 +27,7 @@ pub(crate) enum Command {
     ///
     /// Replaces the binding with the same scope. It first probes the instances and prints what would change.
     /// A service's own check takes precedence, and then the most specific binding or rule. Example: muster
-    /// check bind HTTP path=/actuator/health -n prod --service '*'
+    /// check bind HTTP path=/actuator/health -n prod --readiness
     Bind(Box<BindArgs>),
     /// List the bindings in order of precedence
     List {
@@ -115,6 +117,13 @@ pub(crate) struct BindArgs {
     /// Consecutive failures that make an instance unhealthy
     #[arg(long, value_name = "COUNT", value_parser = |text: &str| within(text.parse().ok(), FALL, ""))]
     fall: Option<u32>,
+    /// Give a new instance no calls until its first pass; --interval then defaults to 5s, and --timeout to 3s
+    #[arg(long)]
+    readiness: bool,
+    /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy; for services whose
+    /// own threshold is 0
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    protect_threshold: Option<f64>,
     /// Hide failing ephemeral instances even if none of their service passes
     #[arg(long)]
     allow_empty: bool,
@@ -231,6 +240,9 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     }
     let scope = binding.scope().await?;
     let settings = arguments.settings.iter().chain(&arguments.script);
+    let checker =
+        CheckerSettings { kind: arguments.kind.clone(), settings: settings.clone().cloned().collect() };
+    checker.warning().into_iter().for_each(warn);
     let settings = settings.map(|(key, value)| (key.clone(), json!(value))).collect();
     let check = CheckDefinition {
         health_checker: HealthChecker { kind: arguments.kind.clone(), settings },
@@ -241,10 +253,12 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         rise: arguments.rise,
         fall: arguments.fall,
         allow_empty: arguments.allow_empty,
+        readiness: arguments.readiness,
+        protect_threshold: arguments.protect_threshold,
     };
     let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
     let request = CompareCheckBinding { scope: scope.clone(), check: check.clone(), time_limit_millis: None };
-    let comparison = binding.server.send(&request, |request| request.read_only()).await?.data;
+    let comparison = older_node::compare(&binding.server, &request).await?;
     if output.is_table() {
         print_comparison(&comparison);
     }
@@ -270,7 +284,8 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Warns if the comparison says nothing about some instances. Returns whether it has warned.
+/// Warns if the comparison says nothing about some instances. Returns whether the check is in doubt,
+/// which it is not for copies that it will never probe.
 pub(super) fn warn_of_gaps(scope: &BindingScope, comparison: &BindingComparison) -> bool {
     let covers_nothing = comparison.total(|service| service.covered) == 0;
     if covers_nothing {
@@ -280,6 +295,7 @@ pub(super) fn warn_of_gaps(scope: &BindingScope, comparison: &BindingComparison)
     if inconclusive > 0 {
         warn(format!("the check for {scope} gives no verdict on {}", count(inconclusive, "instance")));
     }
+    warn_of_copies(&format!("the binding of {scope}"), comparison.total(|service| service.copied));
     covers_nothing || inconclusive > 0
 }
 
@@ -291,6 +307,7 @@ pub(super) fn changes(service: &ComparedService) -> String {
         (service.inconclusive, "without a verdict"),
         (service.not_probed, "not probed"),
         (service.overridden, "with another check"),
+        (service.copied, "copied and not checked"),
     ];
     let parts =
         counts.iter().filter(|(number, _)| *number > 0).map(|(number, what)| format!("{number} {what}"));
@@ -347,6 +364,8 @@ fn options(check: &CheckDefinition) -> String {
         check.timeout_millis.map(|millis| format!("--timeout {millis}ms")),
         check.rise.map(|rise| format!("--rise {rise}")),
         check.fall.map(|fall| format!("--fall {fall}")),
+        check.readiness.then(|| "--readiness".to_owned()),
+        check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
         check.allow_empty.then(|| "--allow-empty".to_owned()),
     ];
     all.into_iter().flatten().collect::<Vec<_>>().join(" ")

@@ -3,7 +3,7 @@
 use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, print_line, warn};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use muster_api::naming::ServiceState;
+use muster_api::naming::{InstanceState, OriginKind, ServiceState};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
 use muster_core::plugin::Outcome;
@@ -40,6 +40,21 @@ pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
 /// Number of concurrent probes in such a comparison.
 const BRIEF_CONCURRENCY: usize = 16;
 
+/// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
+pub(super) fn without_copies<'a>(state: &'a ServiceState, cluster: &str) -> (Vec<&'a InstanceState>, usize) {
+    let instances = state.instances.iter().filter(|one| one.cluster_name == cluster);
+    let (copies, own): (Vec<_>, Vec<_>) = instances
+        .partition(|one| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Copied));
+    (own, copies.len())
+}
+
+pub(super) fn warn_of_copies(subject: &str, copied: usize) {
+    if copied > 0 {
+        let instances = count(copied, "copied instance");
+        warn(format!("{subject} leaves out {instances}; a copy has the health that its source reports"));
+    }
+}
+
 /// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass.
 /// Returns whether they do.
 pub(super) async fn passes_or_warn(
@@ -51,7 +66,10 @@ pub(super) async fn passes_or_warn(
     if check.checker.is_none() {
         return true;
     }
-    let healthy = state.instances.iter().filter(|one| one.cluster_name == cluster && one.is_served());
+    let subject = format!("the new check of {}", client.label());
+    let (instances, copied) = without_copies(state, cluster);
+    warn_of_copies(&subject, copied);
+    let healthy = instances.into_iter().filter(|one| one.is_served());
     let probes = stream::iter(healthy.clone()).map(|one| async move {
         Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
     });
@@ -61,7 +79,6 @@ pub(super) async fn passes_or_warn(
     let others = results.iter().filter(|(_, result)| !is_pass(result));
     let (inconclusive, failed): (Vec<_>, Vec<_>) =
         others.partition(|(_, result)| result.outcome.0 == Outcome::Inconclusive.as_str());
-    let subject = format!("the new check of {}", client.label());
     for (found, what) in [(&failed, "fails"), (&inconclusive, "gives no verdict")] {
         if let Some((address, result)) = found.first() {
             let instances = count(found.len(), "healthy instance");
@@ -87,12 +104,16 @@ pub(super) async fn run(
     output: OutputArgs,
 ) -> Result<bool, Failure> {
     client.validate_check(cluster, &check.checker).await?;
-    let instances: Vec<_> = state.instances.iter().filter(|one| one.cluster_name == cluster).collect();
-    if instances.is_empty() {
+    let (instances, copied) = without_copies(state, cluster);
+    warn_of_copies("the check", copied);
+    if instances.is_empty() && copied == 0 {
         return Err(Failure::failed(format!(
             "the settings are valid, but cluster {cluster} has no instance to probe; select another one with \
              --cluster"
         )));
+    }
+    if instances.is_empty() && probes_all {
+        return Err(Failure::failed(format!("the check was not tried: cluster {cluster} has only copies")));
     }
     let limit = if probes_all { instances.len() } else { MAX_INSTANCES };
     let probes = instances.iter().take(limit).map(|instance| async move {
@@ -118,7 +139,7 @@ pub(super) async fn run(
         })
     };
     let results: Vec<_> = tests.iter().map(to_json).collect();
-    if output.print(&json!({"instances": instances.len(), "results": results}))? {
+    if output.print(&json!({"instances": instances.len(), "copied": copied, "results": results}))? {
         return Ok(all_pass);
     }
     let changed: Vec<_> = tests.iter().filter(|(_, test)| test.changes == Some(true)).collect();

@@ -5,5 +5,6 @@ pub(super) mod check;
 mod drain;
 mod dry_run;
 pub(super) mod instance;
+mod older_node;
 pub(super) mod service;
 mod watch;

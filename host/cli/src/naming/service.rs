@@ -1,7 +1,7 @@
 //! `muster service`: manages services and their health checks.
 
 use super::dry_run::DryRunArgs;
-use super::{dry_run, watch};
+use super::{dry_run, older_node, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -19,7 +19,7 @@ use muster_command::service_client::{Request, ServiceClient, with_stored_metadat
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, NO_CHECKER};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
@@ -119,7 +119,7 @@ pub(crate) struct CheckArgs {
     #[command(flatten)]
     service: ServiceArgs,
     /// Name of a plugin, such as TCP or HTTP, or NONE for no check
-    #[arg(value_name = "TYPE", required_unless_present_any = ["reset", "undo", "batches"])]
+    #[arg(value_name = "TYPE", required_unless_present_any = ["reset", "undo", "batches", "hide_failing"])]
     kind: Option<String>,
     /// Settings of the plugin; write a password as secret:NAME
     #[arg(value_name = "KEY=VALUE", value_parser = pair)]
@@ -143,6 +143,11 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     batches: Option<bool>,
+    /// Whether to leave failing instances out of the lists while another passes; it stays set until you pass
+    /// --hide-failing=false
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["reset", "undo"])]
+    hide_failing: Option<bool>,
     #[command(flatten)]
     preview: DryRunArgs,
     #[command(flatten)]
@@ -154,7 +159,7 @@ fn fact_list(text: &str) -> Result<String, facts::InvalidFacts> {
     Ok(facts::split(text).collect::<Vec<_>>().join(","))
 }
 
-fn share(text: &str) -> Result<f64, &'static str> {
+pub(super) fn share(text: &str) -> Result<f64, &'static str> {
     text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or("expected a number from 0 to 1")
 }
 
@@ -247,7 +252,7 @@ async fn disabled_counts(scope: &ScopeArgs, namespace: &str) -> Result<HashMap<S
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    let state = client.existing(client.state().await?)?;
+    let state = client.existing(client.state_with_overrides().await?)?;
     if output.print(&json!(state))? {
         return Ok(());
     }
@@ -264,6 +269,12 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
     rows(&["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
     print_line("");
     super::instance::print_table(&state.instances);
+    let is_chosen =
+        |check: &&CheckState| check.source.kind != CheckSourceKind::Default && check.kind() != NO_CHECKER;
+    for CheckState { cluster_name, .. } in state.checks.iter().filter(is_chosen) {
+        let (_, copied) = dry_run::without_copies(&state, cluster_name);
+        dry_run::warn_of_copies(&format!("the check of cluster {cluster_name}"), copied);
+    }
     Ok(())
 }
 
@@ -279,6 +290,17 @@ pub(super) fn settings_text(checker: &HealthChecker) -> String {
     pairs(&settings)
 }
 
+fn settings_with_options(check: &CheckState) -> String {
+    let hides_failing = check.metadata.get(KEY_HIDE_FAILING).is_some_and(|value| value == "true");
+    let parts = [
+        Some(settings_text(&check.health_checker)).filter(|text| !text.is_empty()),
+        check.readiness.then(|| "--readiness".to_owned()),
+        check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
+        hides_failing.then(|| "--hide-failing".to_owned()),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
 fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
     vec![
         check.cluster_name.clone(),
@@ -288,7 +310,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
         or_dash(check.facts.join(",")),
         or_dash(check.metrics.join(",")),
         check_source(&check.source),
-        or_dash(settings_text(&check.health_checker)),
+        or_dash(settings_with_options(check)),
     ]
 }
 
@@ -350,6 +372,12 @@ impl CheckArgs {
                     stored.port,
                 )
             }
+            (None, None) if self.batches.is_none() => {
+                return Err(Failure::failed(format!(
+                    "cluster {} has no check of its own; name a type, such as TCP",
+                    self.cluster
+                )));
+            }
             (None, None) => {
                 return Err(Failure::failed(format!(
                     "cluster {} has no check of its own; for a named check, set `batches` in \
@@ -362,7 +390,12 @@ impl CheckArgs {
             checker: CheckerSettings { kind: kind.to_owned(), settings },
             ..ClusterSettings::default()
         };
-        Ok(with_stored_metadata(state, &self.cluster, &check.with_port(port).with_batches(self.batches)))
+        let check =
+            with_stored_metadata(state, &self.cluster, &check.with_port(port).with_batches(self.batches));
+        Ok(match self.hide_failing {
+            Some(hides) => check.with_hide_failing(hides),
+            None => check,
+        })
     }
 }
 
@@ -379,7 +412,8 @@ async fn keep_service(client: &ServiceClient<'_>) -> Result<(), Failure> {
 async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     let CheckArgs { service, cluster, preview, output, .. } = arguments;
     let client = service.client().await?;
-    let state = client.existing(client.current_state().await?)?;
+    let state = client.existing(client.current_state_with_origins().await?)?;
+    let (_, copied) = dry_run::without_copies(&state, cluster);
     let mut all_pass = true;
     let request = if arguments.undo {
         Request::UndoCheck { cluster: cluster.clone() }
@@ -387,6 +421,10 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         Request::remove_check(cluster)
     } else {
         let check = arguments.requested(&state)?;
+        if arguments.hide_failing == Some(true) {
+            older_node::admit_hide_failing(&client, cluster, &check).await?;
+        }
+        check.checker.warning().into_iter().for_each(warn);
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
@@ -430,7 +468,11 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     if let Some(restored) = state.check(cluster).filter(|_| arguments.undo) {
         warn_of_missing_checks(client.server, &[restored.kind()]).await;
     }
-    if output.print(&json!(state.check(cluster)))? {
+    let mut report = json!(state.check(cluster));
+    if copied > 0 && report.is_object() {
+        report["copied"] = json!(copied);
+    }
+    if output.print(&report)? {
         return Ok(());
     }
     let check = state.check(cluster).filter(|check| check.source.kind != CheckSourceKind::Default);

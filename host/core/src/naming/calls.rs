@@ -161,6 +161,16 @@ impl ServiceSnapshot {
         self.held_back(instance).is_some()
     }
 
+    /// Returns the instances that are not held back, with their actual health.
+    pub fn admitted(&self) -> impl Iterator<Item = &Arc<Instance>> {
+        self.instances.iter().filter(|one| !(one.check.awaits_readiness() && self.is_held_back(one)))
+    }
+
+    /// Returns the number of healthy instances that are not held back, including disabled ones.
+    pub fn healthy_count(&self) -> usize {
+        self.admitted().filter(|one| one.healthy).count()
+    }
+
     /// Returns all instances, for readers that omit none. Spared ones are healthy, and held-back ones are
     /// unhealthy. The protection threshold is not applied.
     pub fn served(&self) -> impl Iterator<Item = &Arc<Instance>> {

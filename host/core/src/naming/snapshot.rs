@@ -102,11 +102,6 @@ impl ServiceSnapshot {
         clusters
     }
 
-    /// Returns the number of healthy instances, including disabled ones.
-    pub fn healthy_count(&self) -> usize {
-        self.instances.iter().filter(|i| i.healthy).count()
-    }
-
     /// Returns the instance at `ip:port` in `cluster`.
     pub fn find(&self, ip: &str, port: u16, cluster: &str) -> Option<&Arc<Instance>> {
         self.instances.get((ip, port, cluster))

@@ -2,6 +2,7 @@
 
 use super::plan::Action;
 use crate::naming::check::{changes, warn_of_gaps};
+use crate::naming::older_node;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding};
@@ -28,7 +29,7 @@ async fn compare(
     let BindCheck { scope, check, .. } = request.clone();
     let request =
         CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok() };
-    Ok(server.send(&request, |request| request.read_only()).await?.data)
+    older_node::compare(server, &request).await
 }
 
 impl BindingChange {
@@ -69,13 +70,20 @@ impl BindingChange {
         !lacks_verdicts && objection.is_none()
     }
 
+    fn details(&self) -> Vec<String> {
+        let check = &self.request.check;
+        let mut details = vec![check.health_checker.kind.clone()];
+        details.extend(check.readiness.then(|| "readiness".to_owned()));
+        details.extend(check.protect_threshold.map(|share| format!("protect-threshold {share}")));
+        details
+    }
+
     pub(super) fn describe(&self) -> String {
-        let BindCheck { scope, check, .. } = &self.request;
-        format!("{} binding {scope}: {}", self.action.as_str(), check.health_checker.kind)
+        format!("{} binding {}: {}", self.action.as_str(), self.request.scope, self.details().join(", "))
     }
 
     pub(super) fn report(&self, status: &str) -> Value {
-        let BindCheck { scope, check, .. } = &self.request;
+        let scope = &self.request.scope;
         json!({
             "action": self.action,
             "kind": "binding",
@@ -83,7 +91,7 @@ impl BindingChange {
             "groupName": scope.group,
             "serviceName": scope.service,
             "name": scope.to_string(),
-            "details": [check.health_checker.kind],
+            "details": self.details(),
             "status": status,
         })
     }

@@ -5,6 +5,7 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
+use super::older_node;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
@@ -87,6 +88,9 @@ async fn apply(
         binding_changes.extend(BindingChange::plan(server, scope, check).await?);
     }
     if !(admit_services(&plans).await? && admit_bindings(&binding_changes)?) {
+        if services.iter().flat_map(|declared| declared.checks.values()).any(|check| check.hides_failing()) {
+            return Err(older_node::unsupported("hide-failing"));
+        }
         warn("the node runs an older release, which cannot tell beforehand whether it accepts all changes");
     }
     let all_pass = try_checks(arguments, &plans, &binding_changes).await;
@@ -232,7 +236,7 @@ async fn plan_service(
     declared: &DeclaredService,
     prune: bool,
 ) -> Result<(Option<ServiceState>, Vec<Change>), Failure> {
-    let current = client.current_state().await?;
+    let current = client.current_state_with_origins().await?;
     if let Some(current) = current.as_ref().filter(|current| current.ephemeral != declared.ephemeral) {
         let kind = if current.ephemeral { "ephemeral" } else { "persistent" };
         return Err(Failure::failed(format!(

@@ -22,6 +22,16 @@ use std::sync::Arc;
 /// Encoding this many names, or counting this many instances, costs about as much as encoding one instance.
 const CHEAP_ITEMS_PER_INSTANCE: usize = 10;
 
+/// Returns an instance with its actual health, or as unhealthy while it is held back. Gateways and sync
+/// tools choose their targets from Nacos's administrative views too.
+pub(super) fn reported(snapshot: &ServiceSnapshot, instance: &Arc<Instance>) -> Arc<Instance> {
+    if snapshot.is_held_back(instance) {
+        Arc::new(Instance { healthy: false, ..Instance::clone(instance) })
+    } else {
+        instance.clone()
+    }
+}
+
 fn summary(snapshot: &ServiceSnapshot) -> NacosServiceSummary {
     NacosServiceSummary {
         name: snapshot.key.name().into(),
@@ -36,9 +46,9 @@ fn summary(snapshot: &ServiceSnapshot) -> NacosServiceSummary {
 /// Returns whether healthy / total is at or below the stored or default threshold. Never true for an empty
 /// service (N144).
 fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
-    let threshold = snapshot.metadata.as_ref().map_or(0.0, |metadata| metadata.protect_threshold);
+    let threshold = snapshot.protect_threshold().unwrap_or_default();
     #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
-    let share = snapshot.healthy_count() as f32 / snapshot.instances.len() as f32;
+    let share = snapshot.healthy_count() as f32 / snapshot.admitted().count() as f32;
     !snapshot.instances.is_empty() && share <= threshold
 }
 
@@ -149,7 +159,8 @@ impl Serialize for ServiceList {
                     &self.published.check_rules(),
                     snapshot,
                 );
-                let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
+                let mut instances: Vec<_> =
+                    detail.snapshot.instances.iter().map(|one| reported(&detail.snapshot, one)).collect();
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
                 let key = detail.snapshot.key.clone();
                 let mut clusters = instances.chunk_by(|a, b| a.cluster == b.cluster);
@@ -178,7 +189,8 @@ pub(crate) fn instances_of_cluster(
     let published =
         published.ok_or_else(|| missing(format!("service {} is not found!", service.grouped())))?;
     let is_in_cluster = |instance: &&Arc<Instance>| *instance.cluster == *cluster;
-    let found: Vec<_> = published.snapshot.instances.iter().filter(is_in_cluster).cloned().collect();
+    let found = published.snapshot.instances.iter().filter(is_in_cluster);
+    let found: Vec<_> = found.map(|one| reported(&published.snapshot, one)).collect();
     if found.is_empty() {
         return Err(missing(format!("cluster {cluster} is not found!")));
     }

@@ -1,7 +1,7 @@
 //! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
-use super::client;
 use super::done;
+use super::{catalog, client};
 use crate::filters::SubscriberInfo;
 use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
@@ -140,7 +140,8 @@ pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "no matched ip found!");
-    published.snapshot.find(ip, port, cluster).cloned().ok_or_else(missing)
+    let found = published.snapshot.find(ip, port, cluster).ok_or_else(missing)?;
+    Ok(catalog::reported(&published.snapshot, found))
 }
 
 /// The names of the list parameters in one API version.
@@ -407,7 +408,10 @@ pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<InstanceStatuses, A
     let service = ServiceKey::from_grouped(namespace, grouped);
     call.authorize(&service)?;
     let published = call.app.lists.current(&service)?;
-    let line = |i: &Arc<Instance>| format!("{}:{}_{}", i.ip, i.port, i.healthy);
-    let ips = published.map(|published| published.snapshot.instances.iter().map(line).collect());
+    let line = |i: Arc<Instance>| format!("{}:{}_{}", i.ip, i.port, i.healthy);
+    let ips = published.map(|published| {
+        let snapshot = &published.snapshot;
+        snapshot.instances.iter().map(|one| line(catalog::reported(snapshot, one))).collect()
+    });
     Ok(InstanceStatuses { ips: ips.unwrap_or_default() })
 }

@@ -1,7 +1,7 @@
 //! Operations on services and service clusters.
 
 use super::done;
-use super::{checker, condition};
+use super::{check_options, checker, condition};
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
@@ -17,10 +17,14 @@ use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_KEEP, ServiceMetadata};
+use muster_core::service::{
+    CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_HIDE_FAILING, KEY_KEEP, ServiceMetadata,
+};
 use muster_protocols::http::HttpResult;
 use muster_wasm::PluginHost;
 use std::sync::Arc;
+
+pub(crate) use muster_api::naming::decimal;
 
 /// Creates a service (N127–N129).
 pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
@@ -168,11 +172,6 @@ pub(crate) fn detail_for(
     }
 }
 
-/// Widens a number without adding digits: 0.3 rather than 0.30000001192092896.
-pub(crate) fn decimal(number: f32) -> f64 {
-    number.to_string().parse().unwrap_or_else(|_| number.into())
-}
-
 /// Replaces the settings of a service cluster (N149, N150).
 pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
@@ -191,6 +190,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
     let checker = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
+    check_options::admit_cluster(call, &service, cluster, &settings)?;
     let _guard = condition::check(call, &service).await?;
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(done(call))
@@ -200,7 +200,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
 pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
     let metadata = forms::metadata(call.params.get("metadata"))?;
     check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
-    validate_flags(&metadata, &[KEY_BATCHES])?;
+    validate_flags(&metadata, &[KEY_BATCHES, KEY_HIDE_FAILING])?;
     Ok(metadata)
 }
 

@@ -46,9 +46,7 @@ pub async fn incident(
     });
     let incident = Incident {
         service: summary,
-        protect_threshold: service::decimal(
-            snapshot.metadata.as_ref().map_or(0.0, |stored| stored.protect_threshold),
-        ),
+        protect_threshold: service::decimal(snapshot.protect_threshold().unwrap_or_default()),
         since: since.map(|since| since.0),
         instances: instances.collect(),
         instance_count,

@@ -4,13 +4,14 @@ use super::comparison;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::http::ops::checker;
+use crate::http::ops::{check_options, checker};
 use crate::http::router::Table;
 use http::StatusCode;
 use muster_api::naming::{
     BindCheck, BindingComparison, CheckBinding, CheckDefinition, CompareCheckBinding, ListCheckBindings,
-    UnbindCheck, UndoCheckBinding,
+    UnbindCheck, UndoCheckBinding, decimal,
 };
+use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::check_binding::{
     BindingScope, BoundCheck, MAX_CHECK_BINDINGS, MAX_NAME_BYTES, StoredBinding,
@@ -18,10 +19,12 @@ use muster_core::check_binding::{
 use muster_core::check_timing;
 use muster_core::health::CheckRules;
 use muster_core::persist::Command;
+use muster_core::scope::Scope;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_protocols::http::V3;
 use muster_protocols::route;
 use serde_json::json;
+use std::cell::LazyCell;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     route!(table, V3, ListCheckBindings => list);
@@ -44,8 +47,12 @@ fn resource(scope: &BindingScope) -> ResourceRef<'_> {
 
 fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
     let writable = call.principal.allows(Action::Write, &resource(&stored.scope));
+    // That CLI rejects a definition with further keys, and lists the bindings in each `muster check`.
+    let knows_options = !call.agent().starts_with("muster/0.6.");
     let redacted = |check: &BoundCheck| CheckDefinition {
         health_checker: checker::view_for(&call.app.plugins, &check.settings.checker, writable),
+        readiness: check.readiness && knows_options,
+        protect_threshold: check.protect_threshold.filter(|_| knows_options).map(decimal),
         ..check.into()
     };
     CheckBinding {
@@ -59,8 +66,32 @@ fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
 fn list(call: &Call<'_>, _: ListCheckBindings) -> Result<Vec<CheckBinding>, ApiError> {
     call.app.lists.ensure_all_current()?;
     let rules = call.app.published().check_rules();
-    let visible = rules.bindings().iter().filter(|binding| call.may_read(resource(&binding.stored.scope)));
+    let readable = LazyCell::new(|| readable_services(call));
+    let has_readable_service = |scope: &Scope| {
+        let namespaces = readable.iter().filter(|(id, _)| scope.namespace.matches(id));
+        namespaces.flat_map(|(_, services)| services).any(|key| scope.covers_service(key))
+    };
+    let visible = rules.bindings().iter().filter(|binding| {
+        call.may_read(resource(&binding.stored.scope))
+            || (binding.stored.check.is_some() && has_readable_service(&binding.clusters))
+    });
     Ok(visible.map(|binding| view(call, &binding.stored)).collect())
+}
+
+/// Returns the services with instances that the caller may read, by namespace.
+fn readable_services(call: &Call<'_>) -> Vec<(String, Vec<ServiceKey>)> {
+    let published = call.app.published();
+    let with_services = |id: String| {
+        let all = published.index(&id).with_instances;
+        let services = all.iter().filter(|key| call.may_read(*key)).cloned().collect();
+        (id, services)
+    };
+    published
+        .namespaces()
+        .into_iter()
+        .filter(|id| call.principal.can_see_namespace(id))
+        .map(with_services)
+        .collect()
 }
 
 /// Authorizes a change of the binding of `scope`, and returns its latest row.
@@ -90,10 +121,21 @@ async fn parse(
     if check.port_key.as_ref().is_some_and(|key| !(1..=MAX_NAME_BYTES).contains(&key.len())) {
         return Err(ApiError::illegal(format!("portKey: must have 1 to {MAX_NAME_BYTES} bytes")));
     }
+    if check.protect_threshold.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
+        return Err(ApiError::illegal("protectThreshold: must be from 0 to 1"));
+    }
     let checker =
         checker::parse(call, &json!(check.health_checker).to_string(), checker_of(stored.as_ref())).await?;
     let settings = ClusterSettings { checker, metadata, ..ClusterSettings::default() }.with_port(check.port);
-    Ok(BoundCheck { settings, port_key: check.port_key, allow_empty: check.allow_empty })
+    let bound = BoundCheck {
+        settings,
+        port_key: check.port_key,
+        allow_empty: check.allow_empty,
+        readiness: check.readiness,
+        protect_threshold: check.protect_threshold.map(|share| share as f32),
+    };
+    check_options::admit_binding(call, &bound)?;
+    Ok(bound)
 }
 
 async fn compare(call: &Call<'_>, request: CompareCheckBinding) -> Result<BindingComparison, ApiError> {
@@ -126,6 +168,7 @@ async fn undo(
     let stored = begin(call, &scope).await?.ok_or_else(|| unknown(&scope))?;
     if let Some(previous) = &stored.previous {
         checker::authorize_undo(call, &previous.settings.checker, checker_of(Some(&stored))).await?;
+        check_options::admit_binding(call, previous)?;
     }
     commit(call, scope, stored.previous).await
 }

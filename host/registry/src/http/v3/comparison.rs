@@ -53,7 +53,7 @@ pub(super) async fn run(
         // A step that runs inline never yields.
         tokio::task::yield_now().await;
         let covered = coverage.covered.len();
-        if covered + coverage.overridden == 0 {
+        if covered + coverage.overridden + coverage.copied == 0 {
             continue;
         }
         let mut service = ComparedService {
@@ -62,6 +62,7 @@ pub(super) async fn run(
             service_name: key.name().to_owned(),
             covered,
             overridden: coverage.overridden,
+            copied: coverage.copied,
             ..ComparedService::default()
         };
         if check.settings.checker.is_none() {

@@ -2,7 +2,7 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ops::{checker, instance, service};
+use crate::http::ops::{check_options, checker, instance, service};
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
@@ -101,9 +101,18 @@ fn checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
     let clusters: BTreeSet<&str> = snapshot.clusters().into_keys().chain(configured).collect();
     let view = |cluster: &str| {
         let check = snapshot.check_of(&call.app.published().check_rules(), cluster);
+        let plugins = &call.app.plugins;
+        let bound = check.bound();
+        let health_checker = match bound {
+            // Its credentials belong to the owner of the whole scope.
+            Some(bound) => checker::view_for(plugins, &bound.settings.checker, false),
+            None => checker::selected_view(plugins, &check, may_write),
+        };
         CheckState {
             cluster_name: cluster.to_owned(),
-            health_checker: checker::selected_view(&call.app.plugins, &check, may_write),
+            health_checker,
+            readiness: bound.is_some_and(|bound| bound.readiness),
+            protect_threshold: bound.and_then(|bound| bound.protect_threshold).map(service::decimal),
             port: (!check.settings.use_instance_port).then_some(check.settings.check_port),
             metadata: pairs(&check.settings.metadata),
             source: check.source.into(),
@@ -145,6 +154,7 @@ async fn undo_check(call: &Call<'_>) -> HttpResult {
         Some(Some(previous)) => {
             let current = stored.clusters.get(&cluster).map(|current| &current.checker);
             checker::authorize_undo(call, &previous.checker, current).await?;
+            check_options::admit_undo(call, previous)?;
             call.app.naming.update_cluster(key, cluster, previous.clone()).await?;
         }
         Some(None) => call.app.naming.remove_cluster(key, cluster).await?,

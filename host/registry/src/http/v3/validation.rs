@@ -3,7 +3,7 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::errors::invalid_instance;
-use crate::http::ops::service;
+use crate::http::ops::{check_options, service};
 use crate::http::router::Table;
 use crate::http::{forms, gate};
 use crate::naming::WriteError;
@@ -39,6 +39,7 @@ async fn validate_change(call: &Call<'_>, request: ValidateServiceChange) -> Res
                 metadata: service::cluster_metadata(call)?,
                 ..ClusterSettings::default()
             };
+            check_options::admit_cluster(call, &key, &cluster, &settings)?;
             admit(call, move |naming| {
                 naming.check_cluster_quota_after(&key, &cluster, pending)?;
                 Ok(naming.admit_checker(&key, &cluster, &settings)?)
