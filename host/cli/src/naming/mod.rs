@@ -5,6 +5,8 @@ pub(super) mod check;
 mod drain;
 mod dry_run;
 pub(super) mod instance;
+mod instance_args;
 mod older_node;
 pub(super) mod service;
+mod wait;
 mod watch;

@@ -19,6 +19,7 @@ use muster_command::service_client::{Request, ServiceClient, with_stored_metadat
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
+use muster_core::naming::HealthSummary;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, NO_CHECKER};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -222,32 +223,44 @@ async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<()
     items.retain(|item| {
         pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
     });
-    let counts = disabled_counts(scope, &namespace).await?;
-    let disabled =
-        |item: &NacosServiceSummary| counts.get(&ServiceKey::new(&namespace, &item.group_name, &item.name));
+    let summaries = health_summaries(scope, &namespace).await?;
+    let counts = |item: &NacosServiceSummary| {
+        let health = summaries.get(&ServiceKey::new(&namespace, &item.group_name, &item.name));
+        health.map_or([None; 3], |one| {
+            [one.disabled, one.pending.unwrap_or(0), one.held_back.unwrap_or(0)].map(Some)
+        })
+    };
     let to_json = |item: &NacosServiceSummary| {
+        let [disabled, pending, held_back] = counts(item);
         let mut value = json!(item);
-        value["disabledInstanceCount"] = json!(disabled(item));
+        value["disabledInstanceCount"] = json!(disabled);
+        value["pendingInstanceCount"] = json!(pending);
+        value["heldBackInstanceCount"] = json!(held_back);
         value
     };
+    let mut columns = vec!["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"];
+    if items.iter().map(counts).any(|[_, pending, held_back]| pending.max(held_back) > Some(0)) {
+        columns.extend(["PENDING", "HELD-BACK"]);
+    }
     let to_row = |item: &NacosServiceSummary| {
         let total = item.ip_count.to_string();
         let healthy = item.healthy_instance_count.to_string();
-        let disabled = disabled(item).map_or_else(|| "?".into(), usize::to_string);
-        vec![item.group_name.clone(), item.name.clone(), total, healthy, disabled]
+        let mut row = vec![item.group_name.clone(), item.name.clone(), total, healthy];
+        row.extend(counts(item).map(|count| count.map_or_else(|| "?".into(), |count| count.to_string())));
+        row.truncate(columns.len());
+        row
     };
-    output.table(
-        &items.iter().map(to_json).collect::<Value>(),
-        &["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"],
-        items.iter().map(to_row),
-    )
+    output.table(&items.iter().map(to_json).collect::<Value>(), &columns, items.iter().map(to_row))
 }
 
-/// Returns the number of disabled instances of each service, which Nacos's list lacks.
-async fn disabled_counts(scope: &ScopeArgs, namespace: &str) -> Result<HashMap<ServiceKey, usize>, Failure> {
+/// Returns the counts of each service that Nacos's list lacks.
+async fn health_summaries(
+    scope: &ScopeArgs,
+    namespace: &str,
+) -> Result<HashMap<ServiceKey, HealthSummary>, Failure> {
     let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
     let services = scope.server.call(&request).await?.data.services;
-    Ok(services.into_iter().map(|one| (one.name.0, one.health.disabled)).collect())
+    Ok(services.into_iter().map(|one| (one.name.0, one.health)).collect())
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {

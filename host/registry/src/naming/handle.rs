@@ -7,6 +7,7 @@ use super::{NamingSender, PublishedServices};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use muster_base::histogram::DurationHistogram;
+use muster_core::cluster::NodeId;
 use muster_core::naming::{
     DeleteServiceError, Heartbeat, HeartbeatReply, Naming, OverrideField, ProbeReport, QuotaExceeded,
     RegisterError, Subscription, TargetId,
@@ -16,7 +17,7 @@ use muster_core::persist::{Command, HealthTransition, MetadataEdit};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
-use muster_raft::{ProposeError, Store};
+use muster_raft::{LeaderTerm, ProposeError, Store};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -109,6 +110,7 @@ pub struct NamingHandle {
     /// Taken before `edit_locks`.
     condition_locks: Arc<EditLocks>,
     bindings_lock: Arc<tokio::sync::Mutex<()>>,
+    drains_lock: Arc<tokio::sync::Mutex<()>>,
     refusals: Arc<RefusalLog>,
     ignored_deregistrations: Arc<RefusalLog>,
 }
@@ -136,6 +138,7 @@ impl NamingHandle {
             check_lateness,
             edit_locks: Arc::default(),
             bindings_lock: Arc::default(),
+            drains_lock: Arc::default(),
             condition_locks: Arc::default(),
             refusals: Arc::default(),
             ignored_deregistrations: Arc::default(),
@@ -472,6 +475,21 @@ impl NamingHandle {
     /// Excludes other changes of check bindings through this member.
     pub(crate) async fn lock_bindings(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.bindings_lock.lock().await
+    }
+
+    /// Returns the leader, if there is one.
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.store.status().leader.map(|leader| NodeId(leader.id))
+    }
+
+    /// Excludes all other drains, and waits until readers see the earlier ones. Fails except on the leader.
+    pub(crate) async fn lock_drains(
+        &self,
+    ) -> Result<(tokio::sync::MutexGuard<'_, ()>, LeaderTerm), WriteError> {
+        let lock = self.drains_lock.lock().await;
+        let term = self.store.write_barrier().await?;
+        self.step(|_, _| ()).await?;
+        Ok((lock, term))
     }
 
     /// Returns whether every voter is known to run a release with this command level.

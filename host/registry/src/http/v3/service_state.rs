@@ -6,8 +6,8 @@ use crate::http::ops::{check_options, checker, instance, service};
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
-    CheckState, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck, ServiceState, UndoCheck,
-    ValidateCheck, ValidatedCheck, pairs,
+    CheckProgress, CheckState, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck, ServiceState,
+    UndoCheck, ValidateCheck, ValidatedCheck, pairs,
 };
 use muster_core::access::Action;
 use muster_core::instance::Instance;
@@ -46,6 +46,7 @@ impl Serialize for Instances {
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
                 spared: self.snapshot.is_spared(instance),
+                check: CheckProgress::of(&self.snapshot, instance),
                 origin: self.origins.as_ref().map(|origins| origins.of(instance)),
                 ..InstanceState::from(&**instance)
             }
