@@ -30,7 +30,7 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
         &node,
         1,
         "instance drain 127.0.0.5",
-        "no healthy instance left: db (group DEFAULT_GROUP, namespace prod).",
+        "no healthy instance left: db (group DEFAULT_GROUP, namespace prod; other instances: none).",
     );
     prints(&node, 0, "instance drain 127.0.0.5 --force --dry-run", "Would disable 127.0.0.5:80 in web");
     assert_eq!(all(), before);
@@ -44,7 +44,7 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
 
     // Consumers skip an instance of weight 0, and call an unhealthy one under the protection threshold.
     exits(&node, 0, "instance register db 127.0.0.50:90 -n prod --weight 0");
-    prints(&node, 1, "instance drain 127.0.0.5:90", "no healthy instance left: db");
+    prints(&node, 1, "instance drain 127.0.0.5:90", "other instances: 1 with weight 0");
     node.post("/nacos/v1/ns/service?serviceName=sick&protectThreshold=0.5").ok();
     node.post("/nacos/v1/ns/instance?serviceName=sick&ip=127.0.0.7&port=80&ephemeral=false&healthy=false")
         .ok();
@@ -63,6 +63,7 @@ fn a_copied_instance_is_drained_only_once_its_source_has_disabled_it() {
     exits(&node, 0, "instance register db 127.0.0.5:90");
     prints(&node, 0, "instance show db 127.0.0.5:90", "origin registered");
     prints(&node, 0, "instance list web", "healthy yes 1 copied from Nacos");
+    prints(&node, 0, "service show web", "healthy yes 1 copied from Nacos");
     prints(&node, 0, "instance show web 127.0.0.5:80", "origin copied from Nacos");
     prints(&node, 0, "explain instance web 127.0.0.5:80", "origin copied from Nacos");
     for action in ["drain 127.0.0.5 --force --dry-run", "drain 127.0.0.5 --force", "disable web 127.0.0.5:80"]
@@ -78,17 +79,44 @@ fn a_copied_instance_is_drained_only_once_its_source_has_disabled_it() {
 }
 
 #[test]
+fn a_departed_copy_or_another_protocol_is_no_replacement() {
+    let node = unchecked(Config::new());
+    let copy = |instances| {
+        let body =
+            json!({"services": [{"serviceName": "web", "instances": instances}], "graceMillis": 60_000});
+        node.send(&Request::new("PUT", "/nacos/v3/admin/muster/seeds").json(&body)).data();
+    };
+    copy(json!([{"ip": "127.0.0.6", "port": 80}]));
+    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
+    exits(&node, 0, "instance register web 127.0.0.7:20880 --ephemeral -m protocol=dubbo");
+    exits(&node, 0, "instance drain 127.0.0.5 --dry-run");
+    prints(&node, 1, "instance drain 127.0.0.7", "other instances: 2 with another protocol)");
+    copy(json!([]));
+    prints(&node, 1, "instance drain 127.0.0.5", "other instances: 1 departing, 1 with another protocol)");
+    let host = node.get("/nacos/v3/admin/muster/address?ip=127.0.0.5").data();
+    assert_eq!(host["instances"][0]["availableElsewhere"], 0);
+}
+
+#[test]
 fn a_partial_drain_is_a_failure() {
     let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
     let admin = UserSession::admin(&node);
     for service in ["a", "b", "c", "hidden -n prod"] {
         muster(&admin, 0, &format!("instance register {service} 127.0.0.5:80"), "Registered");
     }
+    for service in ["a", "b", "c"] {
+        muster(&admin, 0, &format!("instance register {service} 127.0.0.6:80"), "Registered");
+    }
     let rights = [("public:*:*", "r"), ("public:*:naming/a", "w"), ("public:*:naming/c", "w")];
     let dana = admin.create_user("dana", &rights);
-    let drain = "instance drain 127.0.0.5 --force";
+    let drain = "instance drain 127.0.0.5";
     let output = muster(&dana, 1, drain, "1 of 3 were not disabled:\n127.0.0.5:80 in b");
     assert!(output.contains("Disabled 127.0.0.5:80 in c") && !output.contains("hidden"), "{output}");
+    let reply = dana.send("POST", "/nacos/v3/admin/muster/address/drain?ip=127.0.0.5");
+    assert!(reply.status == 422 && reply.body.contains("1 of 3 were not disabled"), "{}", reply.body);
+    muster(&dana, 1, &format!("{drain} --force"), "1 of 3 were not disabled");
+    let audit = admin.data("/nacos/v3/admin/muster/audit").to_string();
+    assert_eq!(audit.matches("what operators set for instance 127.0.0.5").count(), 2, "{audit}");
     admin.grant("all", "dana", &[("public:*:*", "w")]);
     muster(&dana, 1, drain, "services that you may not read");
     muster(&dana, 0, &format!("{drain} -n public"), "3 of 3 ");

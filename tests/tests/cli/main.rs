@@ -33,6 +33,7 @@ mod trust;
 mod user_errors;
 mod validators;
 mod verify;
+mod wait;
 mod wording;
 
 use muster_tests::node::{binary, command};

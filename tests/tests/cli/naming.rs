@@ -11,7 +11,7 @@ use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 
-fn start(node: &Node, line: &str) -> Process {
+pub(super) fn start(node: &Node, line: &str) -> Process {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let mut command = Command::new(binary());
     command.args(line.split(' ')).args(["--server", &server]).current_dir(node.directory());
@@ -61,18 +61,18 @@ fn services_and_instances_are_managed_and_watched() {
     };
     exits(&node, 0, "service create web -m team=shop --protect-threshold 0.3");
     exits(&node, 0, "instance register web 127.0.0.5:80 --weight 2 -m zone=a=1");
-    wait_for_change("added    127.0.0.5:80  DEFAULT  healthy  enabled  weight 2  zone=a=1");
+    wait_for_change("added    127.0.0.5:80  DEFAULT  pending  enabled  weight 2  zone=a=1");
     assert_eq!(hosts(&node, "web")[0]["ephemeral"], false);
     prints(&node, 0, "service list w*", "DEFAULT_GROUP web 1 1 0");
     assert_eq!(json(&node, "service list x*"), json!([]));
     assert_eq!(json(&node, "service list -g OTHER"), json!([]));
 
     exits(&node, 0, "instance disable web 127.0.0.5:80");
-    wait_for_change("changed  127.0.0.5:80  DEFAULT  healthy  disabled");
+    wait_for_change("changed  127.0.0.5:80  DEFAULT  pending  disabled");
     assert_eq!(hosts(&node, "web"), json!([]));
     prints(&node, 0, "service list", "DEFAULT_GROUP web 1 1 1");
     assert_eq!(json(&node, "service list")[0]["disabledInstanceCount"], 1);
-    prints(&node, 0, "instance list web", "127.0.0.5:80 DEFAULT healthy no 2 zone=a=1");
+    prints(&node, 0, "instance list web", "127.0.0.5:80 DEFAULT pending no 2 zone=a=1");
     exits(&node, 0, "instance enable web 127.0.0.5:80");
     assert_eq!(json(&node, "instance show web 127.0.0.5:80")["enabled"], true);
     prints(&node, 1, "instance disable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
@@ -221,7 +221,7 @@ fn apply_plans_converges_and_deletes_only_when_asked() {
         &node,
         0,
         "instance list db",
-        "yes 3 rack=1 zone=a\n127.0.0.6:3306 DEFAULT healthy no 1 -\n127.0.0.7",
+        "yes 3 rack=1 zone=a\n127.0.0.6:3306 DEFAULT pending no 1 -\n127.0.0.7",
     );
 
     let pruned = json(&node, "apply services.toml --prune");

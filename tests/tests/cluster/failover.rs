@@ -106,13 +106,13 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
         });
     };
     // Longer than the deadline, so that no refusal is due to an expiry.
-    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "120s"));
+    let cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "120s"));
     wait_all_up(&cluster);
     let survivor = connect(cluster.node(2));
     let service = name("orders");
     register(&survivor, &service, 6, "survivor");
 
-    // The client leaves two members in turn. Each knows only of the end of its own connection.
+    // The client leaves two members in turn.
     for member in [cluster.node(0), cluster.node(1)] {
         let leaving = connect(member);
         register(&leaving, &service, 5, "leaving");
@@ -121,7 +121,9 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
         leaving.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
         drop(leaving);
         for node in cluster.all() {
-            drain(node, 1, "no healthy instance left");
+            drain(node, 1, "other instances: 1 departing");
+            let (_, listed) = muster(node, &["instance", "list", &service]);
+            assert!(listed.contains("retained"), "{listed}");
             assert_eq!(ports(node, &service), [5, 6]);
         }
     }
@@ -129,8 +131,6 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
     let restarted = connect(cluster.node(2));
     register(&restarted, &service, 5, "restarted");
     drain(cluster.node(2), 0, "Would disable");
-    cluster.kill(1);
-    drain(cluster.node(2), 0, "did not report which clients it has lost");
 }
 
 #[test]

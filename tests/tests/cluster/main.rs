@@ -11,6 +11,7 @@ mod clocks;
 mod configs;
 mod corruption;
 mod dns_lookup;
+mod drains;
 mod durable;
 mod ephemeral;
 mod facts;

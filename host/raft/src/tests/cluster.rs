@@ -295,6 +295,34 @@ pub(super) async fn start_three(network: &MemoryNetwork, directory: &Path) -> [M
     [first, second, third]
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_of_an_ended_term_is_neither_forwarded_nor_accepted_after_reelection() {
+    let directory = tempfile::tempdir().unwrap();
+    let network = MemoryNetwork::default();
+    let [first, second, third] = start_three(&network, directory.path()).await;
+    wait_for_leadership(&first).await;
+    assert_eq!(second.store.write_barrier().await.err(), Some(ProposeError::NoLeader));
+    let command = || Command::SetHealth { transitions: Vec::new() };
+    let term = first.store.write_barrier().await.unwrap();
+    term.propose(command()).await.unwrap();
+
+    while first.store.status().role == RaftRole::Leader {
+        first.store.transfer_leadership().await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(term.propose(command()).await, Err(ProposeError::NoLeader));
+    while first.store.write_barrier().await.is_err() {
+        for other in [&second, &third] {
+            other.store.transfer_leadership().await;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(term.propose(command()).await, Err(ProposeError::NoLeader));
+    for member in [first, second, third] {
+        member.stop(&network).await;
+    }
+}
+
 /// Single-threaded, so that all writes are batched into one entry.
 #[tokio::test]
 async fn entries_that_a_partitioned_leader_appended_are_never_applied() {

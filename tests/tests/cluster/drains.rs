@@ -1,0 +1,66 @@
+//! The leader decides drains one at a time, whichever members receive them.
+
+use crate::lookup::muster;
+use muster_tests::observe::{ports_strong, wait_all_up, wait_for_leader};
+use muster_tests::{Cluster, Node};
+use std::sync::Barrier;
+
+fn start() -> Cluster {
+    let cluster = Cluster::start_with(3, |config| config.text("health", "first-delay", "1h"));
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    cluster
+}
+
+fn register(node: &Node, service: &str, ip: &str, port: usize) {
+    node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port={port}&ephemeral=false"))
+        .ok();
+}
+
+#[test]
+fn simultaneous_drains_through_all_members_leave_one_instance() {
+    let cluster = start();
+    for round in 1..=3 {
+        let ip = format!("127.0.0.{round}");
+        let services = ["orders", "stock"].map(|name| format!("{name}-{round}"));
+        for service in &services {
+            (1..=6).for_each(|port| register(cluster.node(0), service, &ip, port));
+        }
+        let barrier = &Barrier::new(6);
+        let mut statuses = std::thread::scope(|scope| {
+            let drains = [1, 2, 3, 4, 5, 6].map(|port| {
+                let node = cluster.node(port % 3);
+                let target = format!("/nacos/v3/admin/muster/address/drain?ip={ip}&port={port}");
+                scope.spawn(move || {
+                    barrier.wait();
+                    (node.post(target).status, port as u64)
+                })
+            });
+            drains.map(|drain| drain.join().expect("a response"))
+        });
+        statuses.sort_unstable();
+        assert_eq!(statuses.map(|(status, _)| status), [200, 200, 200, 200, 200, 409]);
+        for service in &services {
+            assert_eq!(ports_strong(cluster.node(0), service), [statuses[5].1]);
+        }
+    }
+}
+
+#[test]
+fn a_follower_drains_many_services_beside_a_frozen_member() {
+    let cluster = start();
+    let leader = wait_for_leader(&cluster, 3);
+    // More than one batch of reads and of writes.
+    for service in 0..70 {
+        for ip in ["127.0.0.5", "127.0.0.6"] {
+            register(cluster.node(leader), &format!("service-{service}"), ip, 80);
+        }
+    }
+    let follower = cluster.node((leader + 1) % 3);
+    cluster.node((leader + 2) % 3).pause_while(|| {
+        let (code, text) = muster(follower, &["instance", "drain", "127.0.0.5"]);
+        assert!(code == Some(0) && text.contains("70 of 70") && !text.contains("warning"), "{text}");
+        let (code, text) = muster(follower, &["instance", "drain", "127.0.0.6"]);
+        assert!(code == Some(1) && text.contains("1 disabled), and 50 more"), "{text}");
+    });
+}
