@@ -35,8 +35,13 @@ pub(super) fn protocol(instance: &Instance) -> &str {
 
 /// Returns whether an instance fails a check that omits its failures. Dubbo and most Go frameworks call
 /// whatever is listed, healthy or not.
-fn has_hiding_failure(instance: &Instance) -> bool {
-    !instance.healthy && !instance.check.failed.is_empty()
+fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
+    // The failure of a persistent instance outlasts its check, and no probe may follow that would update it.
+    let still_hides = || {
+        let own = service.metadata.as_ref().and_then(|stored| stored.clusters.get(&*instance.cluster));
+        own.is_some_and(|own| own.hides_failing() && !own.checker.is_none())
+    };
+    !instance.healthy && !instance.check.failed.is_empty() && (instance.ephemeral || still_hides())
 }
 
 /// The passes of the instances of one protocol that take calls.
@@ -127,7 +132,7 @@ impl ServiceSnapshot {
                 let selected = self.instances.iter().filter(|one| is_selected(one));
                 selected.map(|one| Arc::new(Instance { healthy, ..Instance::clone(one) })).collect()
             };
-            let spared = copies(true, &|one| has_hiding_failure(one) && passes.spare(one));
+            let spared = copies(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
             let held_back = copies(false, &|one| one.check.awaits_readiness() && passes.hold_back(one));
             let coverages = self.instances.iter().filter_map(|one| one.check.local.coverage.as_ref());
             let bound_threshold = coverages.map(|coverage| coverage.protect_threshold).fold(0.0, f32::max);
@@ -212,7 +217,8 @@ impl ServiceSnapshot {
         let threshold = self.threshold_for(healthy, total, query.protection);
         let is_protected = threshold.is_some_and(|threshold| threshold.reached);
         for (shown, exclusion) in &mut instances {
-            if query.enabled_only && has_hiding_failure(shown) && !shown.is_shown_healthy(is_protected) {
+            if query.enabled_only && has_hiding_failure(self, shown) && !shown.is_shown_healthy(is_protected)
+            {
                 exclusion.get_or_insert(ExclusionStep::Failing);
             }
         }
