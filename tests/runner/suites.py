@@ -78,6 +78,7 @@ SLOW_SERVERS = tuple(
     for name in (
         *("mysql", "group_replication_*", "patroni", "mongodb", "elasticsearch", "zookeeper"),
         *("rabbitmq", "kafka", "rocketmq", "dubbo", "php_fpm", "mcp"),
+        *("*_heartbeat", "*_writes", "pgbouncer"),
     )
 )
 # Scenarios that start every SDK.
@@ -364,7 +365,7 @@ BEFORE_RELEASE = [
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
         cores=OWN_CORES,
-        tools=("postgresql", "dubbo", "recipes", "states", "slow-servers"),
+        tools=("mariadb", "postgresql", "pg-cron", "pgbouncer", "dubbo", "recipes", "states", "slow-servers"),
         tests=SLOW_SERVERS,
     ),
     Suite(
