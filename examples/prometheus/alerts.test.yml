@@ -133,3 +133,28 @@ tests:
               summary: "Configurations that were changed on the side that is not writable: 2"
               runbook: operations/migrating-from-nacos.html#resolve-a-conflict
               description: Run `muster migration status`.
+
+  - interval: 15s
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="orders"}
+        values: 1x12
+      - series: muster_service_down{instance="b", namespace="prod", group="G", service="orders"}
+        values: 1x12
+      - series: muster_services_down{instance="a"}
+        values: 1x5 12x7
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: orders has no healthy instance
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+      - {eval_time: 2m, alertname: MusterManyServicesDown, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterManyServicesDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 12 services have no healthy instance; look for a shared dependency or a wrong check binding
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing

@@ -143,6 +143,22 @@ groups:
           summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
           runbook: operations/monitoring.html#plugins-that-keep-failing
 
+      - alert: MusterServiceDown
+        expr: max without (instance) (muster_service_down) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has no healthy instance"
+          runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+
+      - alert: MusterManyServicesDown
+        expr: max without (instance) (muster_services_down) >= 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} services have no healthy instance; look for a shared dependency or a wrong check binding"
+          runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+
       # The node has already waited for 10 to 30 s.
       - alert: MusterCheckWithoutVerdicts
         expr: sum without (instance) (muster_health_unchecked) > 0
