@@ -2,7 +2,7 @@
 
 use super::{check_source, format_duration, health_name};
 use crate::columns::{table, with_header};
-use crate::output::{count, pairs};
+use crate::output::pairs;
 use crate::{origin, overrides};
 use muster_api::explain::{
     CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ListStepKind, ProbeState,
@@ -171,8 +171,9 @@ fn verdicts(probe: &ProbeState, now: u64) -> Vec<Vec<String>> {
 }
 
 fn counts(data: &InstanceExplanation, probe: &ProbeState) -> String {
-    if data.healthy && data.check_state == Some(CheckState::Pending) {
-        format!("one pass needed; {} so far", count(probe.failures as usize, "failure"))
+    if data.healthy && data.check_state == Some(CheckState::Pending) && probe.failures == 0 {
+        // The failures of a starting instance are not counted.
+        "one pass needed".into()
     } else if data.healthy {
         format!("{} of {} failures needed to become unhealthy", probe.failures, data.profile.fall.value)
     } else {
