@@ -307,7 +307,12 @@ fn named_check_applies_until_one_is_set_through_the_api() {
     };
     exits(&node, 0, &format!("instance register web-1 {address}"));
     wait_for("/named", json!({"muster.fact.status": "200"}));
-    prints(&node, 0, &explain, "source named check web (settings: service=web-*)\npublished status=200");
+    prints(
+        &node,
+        0,
+        &explain,
+        "source named check web (settings: service=web-*)\nstate passing\npublished status=200",
+    );
     let service = node.get("/nacos/v1/ns/service?serviceName=web-1").json();
     assert_eq!(
         service["clusters"][0]["healthChecker"],
