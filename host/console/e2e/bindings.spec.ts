@@ -30,11 +30,23 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
   await page.getByRole('button', { name: 'Bind a check' }).click();
   await expect(dialog).toContainText('Only an administrator can save a check that uses these settings');
   await screenshot(page, 'binding-form');
+  await dialog.getByLabel('Protection threshold').fill('0.3');
   await dialog.getByLabel('Timeout (ms)').fill('5000');
   await dialog.getByLabel('Path', { exact: true }).fill('/health');
   await dialog.getByRole('button', { name: 'Compare' }).click();
   await expect(dialog).toContainText('1 of 1 instance passed.');
   await confirm(page, /^Bind$/);
+
+  const newcomer = { ...instance, ip: '127.0.0.2' };
+  await api('POST', '/v3/admin/ns/instance', { ...newcomer, metadata });
+  await open(page, `${service}&instance=127.0.0.2:${port}/DEFAULT`);
+  await expect(row(page, '127.0.0.2')).toContainText(/Pending.*Held back/);
+  await expect(page.getByText('Clients get it after its first pass')).toBeVisible();
+  await expectAccessible(page);
+  await screenshot(page, 'instance-held-back');
+  await api('DELETE', '/v3/admin/ns/instance', newcomer);
+  await open(page, `services?ns=${name}`);
+  await page.getByRole('link', { name: 'Check bindings' }).click();
 
   await row(page, 'path=/health').getByRole('button', { name: 'Actions' }).click();
   await page.getByText('Edit binding…').click();
@@ -46,6 +58,7 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
   await expectAccessible(page);
   await screenshot(page, 'binding-comparison');
   await confirm(page, 'Bind anyway');
+  await expect(row(page, 'path=/wrong')).toContainText('readiness · Protection threshold 0.3');
 
   await open(page, service);
   await expect(page.getByRole('main')).toContainText('clients still get the failing ones');
@@ -59,8 +72,11 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
 
   await open(page, `${service}&tab=check`);
   await page.getByLabel('检查类型', { exact: true }).selectOption('TCP');
+  await page.getByLabel('不向客户端下发失败的实例').check();
   await page.getByRole('button', { name: '保存到 DEFAULT' }).click();
   await expect(page.getByRole('main')).not.toContainText('此检查来自绑定');
+  await page.reload();
+  await expect(page.getByLabel('不向客户端下发失败的实例')).toBeChecked();
   await page.getByRole('button', { name: '恢复上一个检查' }).click();
   await expect(page.getByRole('main')).toContainText(`此检查来自绑定 namespace=${name}`);
   await screenshot(page, 'bound-check-zh');

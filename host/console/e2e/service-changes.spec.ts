@@ -134,39 +134,54 @@ test('the activity names the steps of a proposal', async ({ page, api }) => {
   await expect(row(page, config.dataId)).toContainText(['Approved', 'Requested approval']);
 });
 
-test('all instances at an address are disabled, and return to what their clients registered', async ({ page, api }) => {
-  const [ip, namespaceId] = ['127.0.6.77', unique('drained')];
-  for (const [serviceName, host, enabled] of [
-    ['alone', ip, true],
-    ['shared', ip, true],
-    ['shared', '127.0.6.78', true],
-    ['standby', ip, false],
-  ] as const) {
-    const metadata = JSON.stringify({
-      'preserved.heart.beat.timeout': '600000',
-      'preserved.ip.delete.timeout': '600000',
-    });
-    await api('POST', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80, enabled, metadata });
-  }
-  const rows = row(page, namespaceId);
-  await open(page, `services/address?ip=${ip}`);
-  await expect(rows).toHaveText([/alone.*Enabled0/, /shared.*Enabled1/, /standby.*Disabled by its client/]);
-  await page.getByRole('button', { name: 'Disable all' }).click();
-  await expect(page.getByRole('dialog').locator('.notice')).toHaveText(
-    `No healthy instance will be left for: alone (${namespaceId})`,
-  );
-  await confirm(page, 'Disable 3 instances');
-  await expect(rows).toHaveText([/Disabled0/, /Disabled1/, /Disabled0/]);
-  await page.getByRole('button', { name: 'Enable all' }).click();
-  await confirm(page, 'Enable 3 instances');
-  await expect(rows).toHaveText([/Enabled0/, /Enabled1/, /Disabled by its client/]);
-  for (const [serviceName, host] of [
-    ['alone', ip],
-    ['shared', ip],
-    ['shared', '127.0.6.78'],
-    ['standby', ip],
-  ] as const)
-    await api('DELETE', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80 });
+test.describe(() => {
+  test.use({ expectedErrors: /409.*address\/drain/ });
+
+  test('all instances at an address are disabled, and return to what their clients registered', async ({
+    page,
+    api,
+  }) => {
+    const [ip, namespaceId] = ['127.0.6.77', unique('drained')];
+    for (const [serviceName, host, enabled] of [
+      ['alone', ip, true],
+      ['shared', ip, true],
+      ['shared', '127.0.6.78', true],
+      ['standby', ip, false],
+    ] as const) {
+      const metadata = JSON.stringify({
+        'preserved.heart.beat.timeout': '600000',
+        'preserved.ip.delete.timeout': '600000',
+      });
+      await api('POST', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80, enabled, metadata });
+    }
+    const rows = row(page, namespaceId);
+    await open(page, `services/address?ip=${ip}`);
+    await expect(rows).toHaveText([/alone.*Enabled0/, /shared.*Enabled1/, /standby.*Disabled by its client/]);
+    await page.getByRole('button', { name: 'Disable all' }).click();
+    await expect(page.getByRole('dialog').locator('.notice')).toHaveText(
+      `No healthy instance will be left for:alone (${namespaceId}): no other instance`,
+    );
+    await confirm(page, 'Disable anyway');
+    await expect(rows).toHaveText([/Disabled0/, /Disabled1/, /Disabled0/]);
+    await page.getByRole('button', { name: 'Enable all' }).click();
+    await confirm(page, 'Enable 3 instances');
+    await expect(rows).toHaveText([/Enabled0/, /Enabled1/, /Disabled by its client/]);
+
+    // The replacement is drained while the dialog is open.
+    await open(page, 'services/address?ip=127.0.6.78');
+    await page.getByRole('button', { name: 'Disable all' }).click();
+    await api('POST', '/v3/admin/muster/address/drain', { ip, force: true });
+    await page.getByRole('button', { name: 'Disable 1 instance' }).click();
+    await expect(page.getByRole('dialog')).toContainText(/shared .*: 1 disabled.*Refused/);
+    await screenshot(page, 'drain-refused');
+    for (const [serviceName, host] of [
+      ['alone', ip],
+      ['shared', ip],
+      ['shared', '127.0.6.78'],
+      ['standby', ip],
+    ] as const)
+      await api('DELETE', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80 });
+  });
 });
 
 test('a copied instance shows its source, and a change to it warns', async ({ page }) => {

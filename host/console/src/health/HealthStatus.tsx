@@ -1,3 +1,4 @@
+import { Clock } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../api/client';
 import { UNKNOWN } from '../lib/format';
@@ -23,8 +24,23 @@ export function ServiceStatus({ status }: { status: ServiceState }): JSX.Element
   return <Status tone={SERVICE_TONES[status]}>{health[status]}</Status>;
 }
 
-export function InstanceStatus({ healthy }: { healthy: boolean }): JSX.Element {
-  return <Status tone={healthy ? 'good' : 'bad'}>{healthy ? health.healthy : health.unhealthy}</Status>;
+type Checked = Pick<Schemas['ServiceInstance'], 'healthy' | 'checkState' | 'unverified'>;
+
+export const INSTANCE_TONES = { unhealthy: 'bad', unverified: 'warning', pending: 'accent', healthy: 'good' } as const;
+
+export function instanceState({ healthy, checkState, unverified }: Checked): keyof typeof INSTANCE_TONES {
+  if (!healthy) return 'unhealthy';
+  if (unverified) return 'unverified';
+  return checkState === 'pending' ? 'pending' : 'healthy';
+}
+
+export function InstanceStatus(instance: Checked): JSX.Element {
+  const state = instanceState(instance);
+  return (
+    <Status tone={INSTANCE_TONES[state]} icon={state === 'pending' ? Clock : undefined}>
+      {health[state]}
+    </Status>
+  );
 }
 
 export function PushStatus({ push }: { push: Schemas['PushState'] | null }): JSX.Element {

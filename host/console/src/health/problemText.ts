@@ -22,6 +22,10 @@ export const problems = {
     (name: string, count: number) => `${name} has ${plural(count, 'subscriber')} but no instance`,
     (name, count) => `${name} 有 ${count} 个订阅者，但没有实例`,
   ),
+  unverified: tr(
+    (name: string) => `New instances of ${name} get calls without a verdict of their check`,
+    (name) => `${name} 的新实例没有检查结论，但已在接收调用`,
+  ),
   spared: tr(
     (name: string) => `No instance of ${name} passes its bound check`,
     (name) => `${name} 没有实例通过绑定的检查`,

@@ -26,6 +26,7 @@ export function describeProblem(problem: Schemas['Problem']): Described {
       'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),
       'service-protected': failing,
       'service-spared': problems.spared(serviceName),
+      'service-unverified': problems.unverified(serviceName),
       'batches-skipped': problems.batchesSkipped(serviceName),
       'service-degraded': failing,
     };

@@ -2,11 +2,18 @@ import { plural, tr } from '../lib/i18n';
 
 export const health = {
   spared: tr(
-    'No instance passes the check of the binding, so clients still get the failing ones.',
-    '没有实例通过绑定的检查，因此客户端仍会拿到检查失败的实例。',
+    'No instance passes the check, so clients still get the failing ones.',
+    '没有实例通过检查，因此客户端仍会拿到检查失败的实例。',
   ),
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),
+  pending: tr('Pending', '待检查'),
+  heldBack: tr('Held back', '暂不下发'),
+  unverified: tr('Unverified', '未验证'),
+  pendingCount: tr(
+    (count: number) => `${plural(count, 'instance')} pending`,
+    (count) => `${count} 个实例待检查`,
+  ),
   disabled: tr('Disabled', '已下线'),
   degraded: tr('Degraded', '异常'),
   down: tr('Down', '不可用'),

@@ -36,3 +36,11 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 export function label(texts: Readonly<Record<string, string>>, code: string): string {
   return (Object.hasOwn(texts, code) && texts[code]) || code;
 }
+
+/** Returns a text that follows a number, such as "2 pending". */
+export function counted(english: string, chinese: string): (count: number) => string {
+  return tr(
+    (count: number) => `${count} ${english}`,
+    (count) => `${count} 个${chinese}`,
+  );
+}

@@ -47,10 +47,10 @@ function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   );
 }
 
-/** The incident explains failing instances, which a wrong number of primaries does not imply. */
+/** The incident explains failing instances, which a wrong number of primaries or a lack of verdicts does not imply. */
 function hasIncident(problem?: Schemas['Problem']): boolean {
   if (!problem || !('service' in problem)) return false;
-  return problem.code !== 'service-no-primary' && problem.code !== 'service-multiple-primaries';
+  return !['service-no-primary', 'service-multiple-primaries', 'service-unverified'].includes(problem.code);
 }
 
 export function Overview(): JSX.Element {

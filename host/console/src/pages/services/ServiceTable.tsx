@@ -1,4 +1,4 @@
-import { Shield } from 'lucide-preact';
+import { Clock, Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
@@ -82,6 +82,7 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
           cell: (row) => (
             <span class="row nowrap">
               <ServiceStatus status={row.status} />
+              {!!row.pending && <Clock class="accent" role="img" aria-label={health.pendingCount(row.pending)} />}
               {!!row.spared && <Shield class="warning" role="img" aria-label={health.spared} />}
               {row.protected && <Shield class="warning" role="img" aria-label={t.threshold} />}
             </span>

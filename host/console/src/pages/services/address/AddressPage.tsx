@@ -111,14 +111,8 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
           )}
         </Async>
       </Card>
-      {change && (
-        <ChangeAll
-          ip={ip}
-          change={change}
-          instances={instances}
-          missingMembers={query.data?.missingMembers}
-          onClose={() => setChange(undefined)}
-        />
+      {change && query.data && (
+        <ChangeAll ip={ip} change={change} initial={query.data} onClose={() => setChange(undefined)} />
       )}
     </Page>
   );

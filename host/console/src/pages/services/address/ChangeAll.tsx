@@ -1,10 +1,12 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call, type Schemas } from '../../../api/client';
+import { ApiError, call, type Schemas } from '../../../api/client';
 import { useNamespaceName } from '../../../api/namespaces';
+import { dotted } from '../../../lib/format';
 import { Dialog } from '../../../ui/Dialog';
 import { errorText } from '../../../ui/ErrorState';
 import { Notice, Unanswered } from '../../../ui/Notice';
+import { common } from '../../../ui/text';
 import { CopiedNotice } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
 import { t } from './text';
@@ -13,6 +15,9 @@ export type Located = Schemas['AddressInstances']['instances'][number];
 export type Change = keyof typeof t.all;
 
 const SHOWN = 5;
+/** Statuses of a drain. */
+const REFUSED = 409;
+const INCOMPLETE = 422;
 
 export function locatedKey({ namespaceId, groupName, serviceName, instance }: Located): string {
   return JSON.stringify([namespaceId, groupName, serviceName, instance.port, instance.clusterName]);
@@ -20,57 +25,87 @@ export function locatedKey({ namespaceId, groupName, serviceName, instance }: Lo
 
 /** Returns the instances to which a change applies. */
 export function needing(change: Change, all: Located[]): Located[] {
-  return all.filter(({ instance }) => (instance.overrides?.enabled === false) === (change === 'enable'));
+  return all.filter(({ instance }) => {
+    // A copy is drained only once its source has disabled it.
+    if (change === 'disable' && instance.origin?.source) return (instance.registered ?? instance).enabled;
+    return (instance.overrides?.enabled === false) === (change === 'enable');
+  });
 }
 
-function apply(change: Change, { namespaceId, groupName, serviceName, instance }: Located): Promise<unknown> {
+function enable({ namespaceId, groupName, serviceName, instance }: Located): Promise<unknown> {
   const { ip, port, clusterName } = instance;
   const target = { namespaceId, groupName, serviceName, ip, port, clusterName };
-  return change === 'disable'
-    ? call('put', '/v3/admin/ns/instance/partial', { ...target, enabled: false })
-    : call('delete', '/v3/admin/muster/overrides', { ...target, fields: 'enabled' });
+  return call('delete', '/v3/admin/muster/overrides', { ...target, fields: 'enabled' });
+}
+
+function obstacle({ writable, instance: { origin } }: Located): string {
+  if (!writable) return t.forbidden;
+  return origin?.source ? t.copied(origin.source) : t.changedMeanwhile;
+}
+
+function othersText({ others }: Schemas['DrainRefusal']): string {
+  const reasons = Object.keys(t.unfit) as (keyof typeof t.unfit)[];
+  return dotted(...reasons.map((reason) => others[reason] > 0 && t.unfit[reason](others[reason]))) || t.noOthers;
 }
 
 interface Props {
   ip: string;
   change: Change;
-  instances: Located[];
-  missingMembers: Schemas['AddressInstances']['missingMembers'];
+  initial: Schemas['AddressInstances'];
   onClose: () => void;
 }
 
-export function ChangeAll({ ip, change, instances, missingMembers, onClose }: Props): JSX.Element {
-  // The list behind the dialog changes while it works.
-  const [chosen, setChosen] = useState(needing(change, instances));
+export function ChangeAll({ ip, change, initial, onClose }: Props): JSX.Element {
+  // It does not follow the page, or a refusal that appears just before the click would force the drain.
+  const [host, setHost] = useState(initial);
   const [done, setDone] = useState(0);
   const nameOf = useNamespaceName();
-  const name = ({ serviceName, namespaceId }: Located): string => `${serviceName} (${nameOf(namespaceId)})`;
+  const name = (one: Located | Schemas['DrainRefusal']): string => `${one.serviceName} (${nameOf(one.namespaceId)})`;
+  const chosen = needing(change, host.instances);
+  const refusals = change === 'disable' ? (host.drainRefusals ?? []) : [];
+  const force = refusals.length > 0;
   async function submit(): Promise<void> {
     const failures = new Map<string, string>();
-    for (const [index, one] of chosen.entries()) {
-      await apply(change, one).catch((error: Error) => failures.set(locatedKey(one), errorText(error)));
-      setDone(index + 1);
+    let drainError: unknown;
+    if (change === 'disable') {
+      drainError = await call('post', '/v3/admin/muster/address/drain', { ip, force }).then(
+        () => undefined,
+        (error: unknown) => error,
+      );
+    } else {
+      for (const [index, one] of chosen.entries()) {
+        await enable(one).catch((error: Error) => failures.set(locatedKey(one), errorText(error)));
+        setDone(index + 1);
+      }
     }
     const now = await call('get', '/v3/admin/muster/address', { ip, consistency: 'strong' });
     const left = needing(change, now.instances);
     if (left.length === 0) return;
-    setChosen(left);
+    setHost(now);
     setDone(0);
-    const causes = left
-      .slice(0, SHOWN)
-      .map((one) => `${name(one)}: ${failures.get(locatedKey(one)) ?? t.changedMeanwhile}`);
+    const status = drainError instanceof ApiError && drainError.status;
+    if (status === REFUSED) throw new Error(t.left(left.length, t.refused));
+    if (drainError && status !== INCOMPLETE) throw drainError;
+    const causes = left.slice(0, SHOWN).map((one) => `${name(one)}: ${failures.get(locatedKey(one)) ?? obstacle(one)}`);
     throw new Error(t.left(left.length, causes.join(' ')));
   }
-  // An unhealthy instance counts too: a binding or the protection threshold may keep it in use.
-  const last = chosen.filter(({ instance, availableElsewhere }) => instance.enabled && !availableElsewhere);
-  const takesLast = change === 'disable' && last.length > 0;
-  const confirm = instanceText.confirm(instanceText[change], chosen.length);
+  const confirm = force ? t.force : instanceText.confirm(instanceText[change], chosen.length);
   return (
-    <Dialog title={t.title[change](ip)} confirm={confirm} danger={takesLast} onSubmit={submit} onClose={onClose}>
+    <Dialog title={t.title[change](ip)} confirm={confirm} danger={force} onSubmit={submit} onClose={onClose}>
       <p>{t.effect[change]}</p>
       <CopiedNotice instances={chosen.map(({ instance }) => instance)} />
-      {change === 'disable' && <Unanswered members={missingMembers} />}
-      {takesLast && <Notice tone="warning">{t.lastInstance([...new Set(last.map(name))].join(', '))}</Notice>}
+      {change === 'disable' && <Unanswered members={host.missingMembers} />}
+      {force && (
+        <Notice tone="warning">
+          {t.lastInstance}
+          {refusals.slice(0, SHOWN).map((one) => (
+            <div key={`${one.groupName} ${name(one)}`}>
+              {name(one)}: {othersText(one)}
+            </div>
+          ))}
+          {refusals.length > SHOWN && common.notListed(refusals.length - SHOWN)}
+        </Notice>
+      )}
       {done > 0 && <progress aria-label={confirm} value={done} max={chosen.length} />}
     </Dialog>
   );

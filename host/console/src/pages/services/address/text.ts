@@ -1,4 +1,4 @@
-import { plural, tr } from '../../../lib/i18n';
+import { counted, plural, tr } from '../../../lib/i18n';
 
 export const t = {
   summary: tr(
@@ -11,7 +11,7 @@ export const t = {
   state: tr('State', '状态'),
   enabled: tr('Enabled', '已上线'),
   disabledByClient: tr('Disabled by its client', '由客户端下线'),
-  elsewhere: tr('Healthy elsewhere', '其他地址的健康实例'),
+  elsewhere: tr('Replacements', '可替代的实例'),
   empty: tr('No instance has this address', '此地址没有实例'),
   incomplete: tr(
     'You cannot read all services. The others may have more instances at this address.',
@@ -38,9 +38,25 @@ export const t = {
       '这些实例将恢复为客户端注册时的状态，包括由其他用户下线的实例。',
     ),
   },
-  lastInstance: tr(
-    (names: string) => `No healthy instance will be left for: ${names}`,
-    (names) => `以下服务将没有健康实例：${names}`,
+  lastInstance: tr('No healthy instance will be left for:', '以下服务将没有健康实例：'),
+  noOthers: tr('no other instance', '没有其他实例'),
+  unfit: {
+    pending: counted('pending', '待检查'),
+    failing: counted('failing', '不健康'),
+    departing: counted('departing', '即将移除'),
+    disabled: counted('disabled', '已下线'),
+    zeroWeight: counted('with weight 0', '权重为 0'),
+    otherProtocol: counted('with another protocol', '协议不同'),
+  },
+  force: tr('Disable anyway', '仍然下线'),
+  refused: tr(
+    'Refused, because an instance has just lost its last replacement.',
+    '操作被拒绝：有实例刚刚失去了最后一个可替代的实例。',
+  ),
+  forbidden: tr('You may not change this service.', '你无权修改此服务。'),
+  copied: tr(
+    (source: string) => `Disable it in ${source}.`,
+    (source) => `请在 ${source} 中下线。`,
   ),
   left: tr(
     (count: number, details: string) => `Not changed: ${plural(count, 'instance')}. ${details}`,

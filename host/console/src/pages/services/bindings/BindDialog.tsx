@@ -57,6 +57,12 @@ function parseScope(scope: EnteredScope): Schemas['BindingScope'] {
   };
 }
 
+/** Rewords the refusal of an option by a member of 0.6.0, or beside one. */
+function explainOlderMember(error: Error): never {
+  const isTooNew = /needs release 0\.7\.0|unknown field `(readiness|protectThreshold)`/.test(error.message);
+  throw isTooNew ? new Error(t.needsUpgrade) : error;
+}
+
 /** Creates or edits a binding. It saves only what it has compared. */
 export function BindDialog({
   binding,
@@ -76,6 +82,8 @@ export function BindDialog({
   const [port, setPort] = useState(String(stored?.port ?? ''));
   const [portKey, setPortKey] = useState(stored?.portKey ?? '');
   const [allowEmpty, setAllowEmpty] = useState(stored?.allowEmpty ?? false);
+  const [readiness, setReadiness] = useState(!stored || !!stored.readiness);
+  const [threshold, setThreshold] = useState(String(stored?.protectThreshold ?? ''));
   const [compared, setCompared] = useState<{ input: string; result: Schemas['BindingComparison'] }>();
 
   const scope = { ...entered, namespace: entered.namespace || defaultNamespace };
@@ -86,6 +94,8 @@ export function BindDialog({
     port: Number(port) || null,
     portKey: portKey.trim() || null,
     allowEmpty,
+    // Members of 0.6.0 reject these keys, so they are absent unless they are set.
+    ...(type !== 'NONE' && { readiness: readiness || undefined, protectThreshold: Number(threshold) || undefined }),
   };
   const input = JSON.stringify([scope, check]);
   const result = compared?.input === input ? compared.result : undefined;
@@ -105,7 +115,7 @@ export function BindDialog({
       confirm={isForced ? t.force : result ? t.bind : t.compare}
       danger={isForced}
       size="wide"
-      onSubmit={submit}
+      onSubmit={() => submit().catch(explainOlderMember)}
       onClose={onClose}
     >
       {binding ? (
@@ -119,7 +129,19 @@ export function BindDialog({
             <div class="columns timing">
               <PortField placeholder={t.ownPort} value={port} onInput={setPort} />
               <Field label={t.portKey} name="portKey" hint={t.portKeyHint} value={portKey} onInput={setPortKey} />
+              <Field
+                label={t.threshold}
+                name="protectThreshold"
+                type="number"
+                min={0}
+                max={1}
+                step="any"
+                hint={t.thresholdHint}
+                value={threshold}
+                onInput={setThreshold}
+              />
             </div>
+            <Checkbox label={t.readiness} checked={readiness} onChange={setReadiness} />
             <Checkbox label={t.allowEmpty} checked={allowEmpty} onChange={setAllowEmpty} />
           </CheckerFields>
         )}

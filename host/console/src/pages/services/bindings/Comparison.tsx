@@ -7,11 +7,11 @@ import { t } from './text';
 
 type Result = Schemas['BindingComparison'];
 
-const CHANGES = ['failing', 'recovering', 'inconclusive', 'notProbed', 'overridden'] as const;
+const CHANGES = ['failing', 'recovering', 'inconclusive', 'notProbed', 'overridden', 'copied'] as const;
 const MAX_LISTED = 50;
 
 function total({ services }: Result, count: (typeof CHANGES)[number] | 'covered' | 'passing'): number {
-  return services.reduce((sum, service) => sum + service[count], 0);
+  return services.reduce((sum, service) => sum + (service[count] ?? 0), 0);
 }
 
 export function needsForce(result: Result): boolean {
@@ -26,9 +26,9 @@ export function Comparison({ result, isExemption }: { result: Result; isExemptio
   const covered = total(result, 'covered');
   const failing = total(result, 'failing');
   const changed = result.services
-    .filter((service) => CHANGES.some((count) => service[count] > 0))
+    .filter((service) => CHANGES.some((count) => service[count]))
     .toSorted((a, b) => b.failing - a.failing);
-  const isDoubtful = covered === 0 || total(result, 'inconclusive') > 0;
+  const isDoubtful = covered === 0 || total(result, 'inconclusive') + total(result, 'copied') > 0;
   const summary = isExemption ? t.exempted(covered) : t.passing(total(result, 'passing'), covered);
   return (
     <div class="stack" ref={element}>
@@ -44,7 +44,7 @@ export function Comparison({ result, isExemption }: { result: Result; isExemptio
                   {service.serviceName}
                 </th>
                 <td>
-                  <div>{dotted(...CHANGES.map((count) => service[count] > 0 && t[count](service[count])))}</div>
+                  <div>{dotted(...CHANGES.map((count) => !!service[count] && t[count](service[count])))}</div>
                   {service.example && <code>{service.example}</code>}
                 </td>
               </tr>

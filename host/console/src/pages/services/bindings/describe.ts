@@ -15,8 +15,9 @@ export function scopeText({ group, service, cluster, match }: Schemas['BindingSc
   );
 }
 
-export function checkerText({ healthChecker }: Schemas['CheckDefinition']): string {
+export function checkerText({ healthChecker, readiness, protectThreshold }: Schemas['CheckDefinition']): string {
   const settings = Object.entries(filled(storedValues(healthChecker))).map((pair) => pair.join('='));
   // The node adds this default of Nacos to every HTTP check.
-  return [healthChecker.type, ...settings.filter((text) => text !== 'expectedResponseCode=200')].join(' ');
+  const checker = [healthChecker.type, ...settings.filter((text) => text !== 'expectedResponseCode=200')].join(' ');
+  return dotted(checker, !!readiness && t.withReadiness, !!protectThreshold && `${t.threshold} ${protectThreshold}`);
 }

@@ -1,10 +1,4 @@
-import { plural, tr } from '../../../lib/i18n';
-
-const counted = (english: string, chinese: string): ((count: number) => string) =>
-  tr(
-    (count: number) => `${count} ${english}`,
-    (count) => `${count} 个${chinese}`,
-  );
+import { counted, plural, tr } from '../../../lib/i18n';
 
 export const t = {
   title: tr('Check bindings', '检查绑定'),
@@ -48,6 +42,14 @@ export const t = {
     'Hide failing instances even if none of their service passes',
     '即使服务中没有实例通过检查，也摘除失败的实例',
   ),
+  readiness: tr('Hold new instances back until their first pass', '新实例首次通过检查后才下发'),
+  withReadiness: tr('readiness', '就绪检查'),
+  threshold: tr('Protection threshold', '保护阈值'),
+  thresholdHint: tr('From 0 to 1, for services without their own.', '0 到 1，用于未单独设置阈值的服务。'),
+  needsUpgrade: tr(
+    'Holding back new instances and the protection threshold need release 0.7.0 on all members. Turn both off, or finish the upgrade first.',
+    '暂缓下发新实例和保护阈值要求所有节点运行 0.7.0。请关闭这两项，或先完成升级。',
+  ),
   compare: tr('Compare', '对比'),
   compareText: tr(
     'Compare probes the instances for up to 20 s, and saves nothing.',
@@ -78,5 +80,6 @@ export const t = {
   recovering: counted('would recover', '将恢复'),
   inconclusive: counted('without a verdict', '没有结论'),
   notProbed: counted('not probed in time', '未能及时检查'),
+  copied: counted('copied from another registry, and not checked', '复制自其他注册中心，不会被检查'),
   overridden: counted('with another check', '使用其他检查'),
 };

@@ -37,6 +37,7 @@ export const NEW_CLUSTER: Schemas['ServiceCluster'] = {
 };
 
 const BATCHES = 'muster.check.batches';
+const HIDE_FAILING = 'muster.check.hide-failing';
 
 function checkerJson(type: string, values: Record<string, string>): string {
   return JSON.stringify({ type, ...filled(values) });
@@ -59,11 +60,14 @@ export function CheckForm(props: Props): JSX.Element {
   const [usesOwnPort, setUsesOwnPort] = useState(cluster.useInstancePort);
   const [port, setPort] = useState(String(cluster.checkPort));
   const [tested, setTested] = useState<{ input: string; tests?: Test[] }>();
-  const [storedTiming, { [BATCHES]: storedBatches, ...metadata }] = splitTiming(cluster.metadata);
+  const [storedTiming, { [BATCHES]: storedBatches, [HIDE_FAILING]: storedHiding, ...metadata }] = splitTiming(
+    cluster.metadata,
+  );
   const checker = useChecker(cluster.healthChecker, storedTiming);
   // A check of an earlier release skips batches, and saving it would end that unless the form says so.
   const skipsBatches = detail.service.ephemeral && cluster.checked && !cluster.probesBatches;
   const [batches, setBatches] = useState(storedBatches ?? (skipsBatches ? 'false' : ''));
+  const [hiding, setHiding] = useState(storedHiding ?? '');
   const missing = useWritePermission(id);
 
   const { source } = props.cluster;
@@ -72,7 +76,7 @@ export function CheckForm(props: Props): JSX.Element {
   const entered = {
     checker: checkerJson(type, values),
     port: usesOwnPort ? '' : port,
-    ...metadataFields(filled({ ...timing, [BATCHES]: batches })),
+    ...metadataFields(filled({ ...timing, [BATCHES]: batches, [HIDE_FAILING]: type === 'NONE' ? '' : hiding })),
   };
   const request = (fields: Fields) => ({
     ...target,
@@ -91,7 +95,9 @@ export function CheckForm(props: Props): JSX.Element {
   // A result holds only for the check that was tested, even if it arrives after an edit.
   const input = JSON.stringify(entered);
   const tests = tested?.input === input ? tested.tests : undefined;
-  const instances = detail.instances.filter(({ clusterName }) => clusterName === cluster.name);
+  const instances = detail.instances.filter(
+    ({ clusterName, origin }) => clusterName === cluster.name && origin?.kind !== 'copied',
+  );
   return (
     <div class="columns main-and-side check">
       <form ref={form.ref} class="stack" onSubmit={form.submit}>
@@ -105,6 +111,13 @@ export function CheckForm(props: Props): JSX.Element {
         <CheckerFields types={types} checker={checker} errors={tests?.[0]?.errors} />
         {detail.service.ephemeral && (
           <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
+        )}
+        {type !== 'NONE' && (
+          <Checkbox
+            label={t.hideFailing}
+            checked={hiding === 'true'}
+            onChange={(isOn) => setHiding(isOn ? 'true' : '')}
+          />
         )}
         <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
         {!usesOwnPort && <PortField value={port} onInput={setPort} required />}

@@ -36,6 +36,10 @@ export const t = {
     (keys: string[]) => `Only an administrator can save a check that uses these settings: ${keys.join(', ')}.`,
     (keys) => `只有管理员才能保存使用以下设置的检查：${keys.join('、')}。`,
   ),
+  hideFailing: tr(
+    'Hide failing instances from clients while another one passes',
+    '只要还有实例通过检查，就不向客户端下发失败的实例',
+  ),
   batches: tr('Also probe instances that are registered in a batch', '同时检查批量注册的实例'),
   restore: tr('Restore previous check', '恢复上一个检查'),
   notKept: tr(

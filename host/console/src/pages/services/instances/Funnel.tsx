@@ -18,9 +18,10 @@ const MAX_CHOICES = 200;
 function Steps({ instances, steps }: Schemas['ListExplanation']): JSX.Element {
   const inClusters = instances.filter(({ leftOutBy }) => leftOutBy !== 'clusters');
   const enabled = inClusters.filter(({ enabled }) => enabled);
-  const healthy = enabled.filter(({ healthy }) => healthy);
-  const served = enabled.filter(({ healthy, shownHealthy }) => healthy || shownHealthy);
-  const usable = steps.some(({ step, reached }) => step === 'protection' && reached) ? enabled : served;
+  const admitted = enabled.filter(({ leftOutBy }) => leftOutBy !== 'held-back');
+  const healthy = admitted.filter(({ healthy }) => healthy);
+  const served = admitted.filter(({ healthy, shownHealthy }) => healthy || shownHealthy);
+  const usable = steps.some(({ step, reached }) => step === 'protection' && reached) ? admitted : served;
   const filter = steps.find(({ step }) => step === 'filter');
   const stages: [label: string, left: Listed, note?: string][] = [
     [t.registered, instances],
@@ -30,6 +31,7 @@ function Steps({ instances, steps }: Schemas['ListExplanation']): JSX.Element {
     [t.steps.protection, usable],
     [t.steps.filter, usable.filter(({ shown }) => shown), filter?.plugin ?? t.noFilter],
   ];
+  if (admitted.length < enabled.length) stages.splice(3, 0, [t.steps.admitted, admitted]);
   return (
     <Stats>
       {stages.map(([label, left, note], index) => {

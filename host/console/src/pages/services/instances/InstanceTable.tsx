@@ -19,8 +19,9 @@ import { lacksClient, Origin } from './Origin';
 import { t } from './text';
 import { useInstanceActions } from './useInstanceActions';
 
-function ClientsSee({ enabled, healthy, effectiveHealthy }: Instance): JSX.Element {
+function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack }: Instance): JSX.Element {
   if (!enabled) return <Status tone="muted">{health.disabled}</Status>;
+  if (heldBack) return <span class="accent">{health.heldBack}</span>;
   if (effectiveHealthy === healthy)
     return <span class="secondary not-on-phone">{healthy ? health.healthy : health.unhealthy}</span>;
   const state = effectiveHealthy ? health.healthy : health.unhealthy;

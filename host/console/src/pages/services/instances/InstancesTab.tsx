@@ -17,9 +17,10 @@ import { InstanceTable } from './InstanceTable';
 import { t } from './text';
 
 /** Worst first. */
-const STATES = ['unhealthy', 'healthy', 'disabled'] as const;
+const STATES = ['unhealthy', 'pending', 'healthy', 'disabled'] as const;
 
-function stateOf({ enabled, healthy }: Instance): (typeof STATES)[number] {
+function stateOf({ enabled, healthy, checkState }: Instance): (typeof STATES)[number] {
+  if (enabled && healthy && checkState === 'pending') return 'pending';
   return enabled ? (healthy ? 'healthy' : 'unhealthy') : 'disabled';
 }
 
@@ -56,7 +57,11 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
         <Notice
           tone="warning"
           icon={Shield}
-          action={<a href={bindingsHref(id.namespaceId)}>{checkText.showBindings}</a>}
+          action={
+            clusters.some(({ source }) => source.kind === 'binding') && (
+              <a href={bindingsHref(id.namespaceId)}>{checkText.showBindings}</a>
+            )
+          }
         >
           {health.spared}
         </Notice>
@@ -76,7 +81,9 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
           label={t.health}
           value={state}
           onChange={setState}
-          choices={groups.map(({ id, label, rows }) => ({ id, label, count: rows.length }))}
+          choices={groups
+            .filter(({ id, rows }) => id !== 'pending' || id === state || rows.length > 0)
+            .map(({ id, label, rows }) => ({ id, label, count: rows.length }))}
         />
         <span class="grow" />
         {clusters.length > 1 && (

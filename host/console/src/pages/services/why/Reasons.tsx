@@ -1,4 +1,4 @@
-import { Shield, Users } from 'lucide-preact';
+import { Clock, Shield, Users } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
 import { outcomeTone } from '../../../health/HealthStatus';
@@ -10,10 +10,12 @@ import { t } from './text';
 
 type Explanation = Schemas['InstanceExplanation'];
 
-function CheckSteps({ healthy, probe, profile, judgedBy, time }: Explanation): JSX.Element {
+function CheckSteps({ healthy, probe, profile, judgedBy, time, list }: Explanation): JSX.Element {
   if (!probe) return <Step tone="warning" title={t.probeUnknown} />;
   const { last, damping } = probe;
   if (!last) return <Step tone="muted" title={t.notRunYet} />;
+  // One pass admits a newcomer, whatever the thresholds are.
+  const isStarting = healthy && list?.leftOutBy === 'held-back';
   const isReached = !healthy && !damping.held;
   return (
     <>
@@ -23,9 +25,11 @@ function CheckSteps({ healthy, probe, profile, judgedBy, time }: Explanation): J
         </div>
         {last.outcome === 'inconclusive' && t.inconclusive} {judgedBy && t.checkedBy(judgedBy)}
       </Step>
-      <Step tone={isReached ? 'bad' : 'muted'} title={isReached ? t.thresholdReached : t.thresholdNotReached}>
-        {t.thresholds(profile.fall.value, profile.rise.value)}
-      </Step>
+      {!isStarting && (
+        <Step tone={isReached ? 'bad' : 'muted'} title={isReached ? t.thresholdReached : t.thresholdNotReached}>
+          {t.thresholds(profile.fall.value, profile.rise.value)}
+        </Step>
+      )}
       {judgedBy && profile.secondOpinions.value > 0 && (
         <Step tone="muted" icon={Users} title={t.opinions}>
           {t.opinionsText(profile.secondOpinions.value, probe.contested)}
@@ -47,7 +51,8 @@ function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, li
         {t.hiddenText}
       </Step>
     );
-  if (list?.leftOutBy === 'unhealthy') return <Step tone="bad" title={t.hidden} />;
+  if (list?.leftOutBy === 'held-back') return <Step tone="accent" icon={Clock} title={t.heldBack} />;
+  if (list?.leftOutBy === 'unhealthy' || list?.leftOutBy === 'failing') return <Step tone="bad" title={t.hidden} />;
   if (effectiveHealthy && !healthy && protection) {
     const share = (protection.healthy ?? 0) / (protection.of || 1);
     return (
@@ -89,6 +94,14 @@ export function Reasons(explanation: Explanation): JSX.Element {
             {t.notCheckedText}
           </Step>
         )
+      )}
+      {explanation.checkState === 'pending' && (
+        <Step
+          tone={explanation.unverified ? 'warning' : 'muted'}
+          title={explanation.unverified ? t.noVerdicts : t.pending}
+        >
+          {t.pendingText}
+        </Step>
       )}
       <ClientView {...explanation} />
     </Timeline>

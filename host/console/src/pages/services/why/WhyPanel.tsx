@@ -3,6 +3,7 @@ import type { Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
 import { EventStep } from '../../../health/EventStep';
 import { changeBefore, useRecentEvents } from '../../../health/events';
+import { INSTANCE_TONES, instanceState } from '../../../health/HealthStatus';
 import { causes, health } from '../../../health/text';
 import { address, preciseTime, shellQuote } from '../../../lib/format';
 import { serviceOf } from '../../../lib/links';
@@ -36,6 +37,7 @@ export function WhyPanel({
   onClose,
 }: ServiceProps & { instance: Instance; onClose: () => void }): JSX.Element {
   const { ip, port, clusterName, healthy, metadata } = instance;
+  const state = instanceState(instance);
   const name = address(ip, port);
   const target = { ...id, ip, port, clusterName };
   const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
@@ -59,7 +61,7 @@ export function WhyPanel({
   const head = (
     <>
       <code>{name}</code>
-      <Badge tone={healthy ? 'good' : 'bad'}>{healthy ? health.healthy : health.unhealthy}</Badge>
+      <Badge tone={INSTANCE_TONES[state]}>{health[state]}</Badge>
     </>
   );
   const footer = (
@@ -79,7 +81,7 @@ export function WhyPanel({
     <Panel label={name} head={head} footer={footer} onClose={onClose}>
       <PanelSection>
         <div>
-          <h2 class="panel-title">{healthy ? t.whyHealthy : t.whyUnhealthy}</h2>
+          <h2 class="panel-title">{state === 'healthy' ? t.whyHealthy : healthy ? t.whyPending : t.whyUnhealthy}</h2>
           <p class="secondary">{summary(instance, query.data?.probe)}</p>
         </div>
       </PanelSection>

@@ -1,6 +1,14 @@
 import { plural, tr } from '../../../lib/i18n';
 
 export const t = {
+  whyPending: tr('Why is it pending?', '为什么待检查？'),
+  pending: tr('It has no current pass', '当前没有通过检查的记录'),
+  pendingText: tr(
+    'Until it passes, it replaces no passing instance in a drain.',
+    '通过检查之前，摘流时它不能替代已通过检查的实例。',
+  ),
+  noVerdicts: tr('Its check gives no verdicts', '检查没有给出结论'),
+  heldBack: tr('Clients get it after its first pass', '首次通过检查后才会下发给客户端'),
   whyHealthy: tr('Why is it healthy?', '为什么健康？'),
   whyUnhealthy: tr('Why is it unhealthy?', '为什么不健康？'),
   failures: tr(

@@ -1,1 +1,0 @@
-import{bn as e,xn as n}from"./index-HtvfhKFA.js";import{t}from"./Editor-BmR8yoif.js";function r({value:r,error:i,onInput:a}){let o=n(()=>{let e=Number(i?.match(/^line (\d+): /)?.[1]??1);return i?[{tone:`bad`,message:i.replace(/^line \d+: /,``),line:e}]:[]},[i]);return e(t,{layout:`edit`,type:`rhai`,value:r,problems:o,onChange:a})}export{r as ScriptEditor};
