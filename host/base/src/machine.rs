@@ -77,57 +77,65 @@ pub fn memory_size() -> Option<u64> {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
     let machine = field(&text("/proc/meminfo"), "MemTotal").map(|kib| kib.saturating_mul(1_024));
     let cgroup = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
-    machine.into_iter().chain(cgroup.memory_limit()).min()
+    machine.into_iter().chain(cgroup.memory_limit().map(|(limit, _)| limit)).min()
 }
 
-/// Candidate directories of this process's cgroup. Inside a container it is often the root.
-struct Cgroup([PathBuf; 4]);
+/// The directories of this process's cgroup and its ancestors, innermost first, for cgroup v2 and v1.
+///
+/// The limit of any ancestor applies. A container may have its own group mounted as the root, while its
+/// membership names a path on the host, which then does not exist.
+struct Cgroup(Vec<PathBuf>);
 
 impl Cgroup {
     /// `membership` is the content of `/proc/self/cgroup`.
     fn new(root: &Path, membership: &str) -> Self {
-        let path_of = |controller: &str| {
+        let directories = |controller: &'static str| {
             let mut groups = membership.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-            let path = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller));
-            path.map_or("", |(_, path)| path.trim_matches('/')).to_owned()
+            let group = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller));
+            let path = Path::new(group.map_or("", |(_, path)| path.trim_matches('/')));
+            path.ancestors().map(move |path| root.join(controller).join(path))
         };
-        let new = root.join(path_of(""));
-        let v1_cpu = root.join("cpuacct");
-        let v1_memory = root.join("memory");
-        Self([new, root.to_owned(), v1_cpu.join(path_of("cpuacct")), v1_memory.join(path_of("memory"))])
-    }
-
-    fn read(&self, file: &str) -> Option<String> {
-        self.0.iter().find_map(|directory| fs::read_to_string(directory.join(file)).ok())
-    }
-
-    fn number(&self, file: &str) -> Option<u64> {
-        self.read(file)?.trim().parse().ok()
+        Self(["", "cpuacct", "memory"].into_iter().flat_map(directories).collect())
     }
 
     /// Returns the CPU time used, in microseconds.
     fn cpu_time(&self) -> Option<u64> {
-        let new = || field(&self.read("cpu.stat")?, "usage_usec");
-        new().or_else(|| Some(self.number("cpuacct.usage")? / 1_000))
+        self.0.iter().find_map(|group| {
+            let v2 = field(&read(group, "cpu.stat"), "usage_usec");
+            v2.or_else(|| Some(number(group, "cpuacct.usage")? / 1_000))
+        })
     }
 
-    fn memory_limit(&self) -> Option<u64> {
-        self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))
+    /// Returns the lowest memory limit in bytes, and the group that has it.
+    fn memory_limit(&self) -> Option<(u64, &Path)> {
+        let limits = self.0.iter().flat_map(|group| {
+            // cgroup v1 also tells the limit of ancestors that are not mounted.
+            let inherited = field(&read(group, "memory.stat"), "hierarchical_memory_limit");
+            let limits = [number(group, "memory.max"), number(group, "memory.limit_in_bytes"), inherited];
+            limits.into_iter().flatten().map(|limit| (limit, group.as_path()))
+        });
+        // cgroup v1 reports "unlimited" as a huge number. Among equal limits, the outermost fills first.
+        limits.filter(|(limit, _)| (1..1 << 60).contains(limit)).min()
     }
 
     /// Returns memory usage as a fraction of the limit, excluding reclaimable page cache, or `None` without a
     /// limit.
     fn memory(&self) -> Option<f64> {
-        let max = self.memory_limit()?;
-        let used_bytes = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
-        let stat = self.read("memory.stat").unwrap_or_default();
+        let (max, group) = self.memory_limit()?;
+        let used_bytes =
+            number(group, "memory.current").or_else(|| number(group, "memory.usage_in_bytes"))?;
+        let stat = read(group, "memory.stat");
         let reclaimable = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));
-        // cgroup v1 reports "unlimited" as a huge number.
-        let is_limited = (1..1 << 60).contains(&max);
-        is_limited.then(|| {
-            (to_f64(used_bytes.saturating_sub(reclaimable.unwrap_or_default())) / to_f64(max)).min(1.0)
-        })
+        Some((to_f64(used_bytes.saturating_sub(reclaimable.unwrap_or_default())) / to_f64(max)).min(1.0))
     }
+}
+
+fn read(group: &Path, file: &str) -> String {
+    fs::read_to_string(group.join(file)).unwrap_or_default()
+}
+
+fn number(group: &Path, file: &str) -> Option<u64> {
+    read(group, file).trim().parse().ok()
 }
 
 /// Parses the number on the line that starts with `name`.
@@ -274,6 +282,34 @@ mod tests {
             read_cgroup("0::/\n", &[("memory.max", "max\n"), ("memory.current", "5\n")]),
             (None, None)
         );
+    }
+
+    #[test]
+    fn finds_the_limit_of_a_v1_container() {
+        for limit in [
+            ("memory/memory.limit_in_bytes", "1000\n"),
+            ("memory/memory.stat", "hierarchical_memory_limit 1000\n"),
+        ] {
+            let files =
+                [limit, ("memory/memory.usage_in_bytes", "500\n"), ("cpuacct/cpuacct.usage", "7000\n")];
+            assert_eq!(
+                read_cgroup("5:cpu,cpuacct:/docker/a\n4:memory:/docker/a\n", &files),
+                (Some(7), Some(0.5))
+            );
+        }
+    }
+
+    #[test]
+    fn the_lowest_limit_of_the_group_and_its_slices_applies() {
+        for (own_limit, expected) in [("max", 0.75), ("4000", 0.75), ("400", 0.25)] {
+            let files = [
+                ("a.slice/memory.max", "1000"),
+                ("a.slice/memory.current", "750"),
+                ("a.slice/b.service/memory.max", own_limit),
+                ("a.slice/b.service/memory.current", "100"),
+            ];
+            assert_eq!(read_cgroup("0::/a.slice/b.service\n", &files).1, Some(expected));
+        }
     }
 
     #[test]
