@@ -1,5 +1,6 @@
 //! Closure-based clocks and random sources for guests.
 
+use crate::call_clock;
 use rand::TryRng;
 use std::{
     convert::Infallible,
@@ -9,7 +10,6 @@ use std::{
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::time::Instant;
 use wasmtime_wasi::{
     WasiCtxBuilder,
     clocks::{HostMonotonicClock, HostWallClock},
@@ -65,10 +65,16 @@ impl<F: FnMut(&mut [u8])> TryRng for RandomBytes<F> {
     }
 }
 
-/// Returns the time since the Unix epoch, like wasmtime's own clock.
+/// Returns the time since the Unix epoch, without the time for which the node has held the call up.
 pub(crate) fn wall_time() -> Duration {
     #[allow(clippy::disallowed_methods, reason = "this is the guest's wall clock")]
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(call_clock::delay())
+}
+
+/// Returns the monotonic clock of a new instance. Go's runtime does not start if it reads zero.
+pub(crate) fn monotonic_time() -> impl Fn() -> u64 + Copy + Send {
+    let started = call_clock::guest_now();
+    move || nanos(call_clock::guest_now() - started).max(1)
 }
 
 /// Converts to nanoseconds, saturating.
@@ -88,11 +94,11 @@ pub(crate) struct NondeterminismFlag(Arc<AtomicBool>);
 impl NondeterminismFlag {
     /// Installs real clocks and random sources that set the flag when read.
     pub(crate) fn install(&self, builder: &mut WasiCtxBuilder) {
-        let started = Instant::now();
+        let elapsed = monotonic_time();
         let [wall, monotonic, secure, insecure] = std::array::from_fn(|_| self.clone());
         builder
             .wall_clock(WallClock(move || wall.track(wall_time)))
-            .monotonic_clock(MonotonicClock(move || monotonic.track(|| nanos(started.elapsed()))))
+            .monotonic_clock(MonotonicClock(move || monotonic.track(elapsed)))
             .secure_random(RandomBytes(move |bytes: &mut [u8]| secure.track(|| random(bytes))))
             .insecure_random(RandomBytes(move |bytes: &mut [u8]| insecure.track(|| random(bytes))));
     }

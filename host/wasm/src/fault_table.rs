@@ -85,5 +85,5 @@ async fn probe(plugin: &LoadedPlugin, call: &CheckCall, target: SimulatedTarget)
             Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())
         }
     };
-    health_check::explain(verdict, &call.target, &report.scope, report.denial_hint.as_deref())
+    health_check::explain(verdict, &call.target, &report.scope, &report.notes, report.denial_hint.as_deref())
 }

@@ -6,6 +6,7 @@ use crate::kinds::push_filter::PushFilter;
 use crate::net::egress::{HostGrants, HostRule};
 use crate::policy::manifest::PluginManifest;
 use crate::policy::operator_limits::PluginLimitCaps;
+use crate::runtime::client_certificates::CheckCertificate;
 use crate::runtime::code::{Compiler, LazyCode, run_on_new_thread};
 use crate::runtime::code_cache::CodeCache;
 use crate::runtime::engine::{self, EpochTicker};
@@ -36,6 +37,8 @@ use tokio::{
 const MAX_CONCURRENT_LOADS: usize = 4;
 /// Maximum number of blocking threads of the guest runtime. Validators may use half of them.
 const MAX_BLOCKING_THREADS: usize = 8;
+/// Sockets that one poll reports. It exceeds the default limit of probes, so a timeout misses no response.
+const MAX_IO_EVENTS: usize = 32_768;
 /// Interval between sweeps for idle instances.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -95,6 +98,8 @@ impl PluginHost {
         let handle = runtime.handle().clone();
         let shared = HostShared {
             ticker: EpochTicker::start(&engine)?,
+            io_watch: Arc::default(),
+            guest_threads: options.guest_threads,
             engine,
             compiling: Mutex::new(()),
             in_flight: Semaphore::new(max_in_flight),
@@ -115,6 +120,7 @@ impl PluginHost {
             runtime: Some(runtime),
         });
         inner.handle.spawn(sweep(Arc::downgrade(&inner)));
+        inner.handle.spawn(Arc::clone(&inner.shared.io_watch).run());
         Ok(Self(inner))
     }
 
@@ -206,6 +212,18 @@ impl PluginHost {
     /// Returns whether any call of the named health check holds an instance, or waits for one.
     pub fn check_uses_instances(&self, name: &str) -> bool {
         self.0.plugins.slot(PluginKind::HealthCheck, name).is_some_and(|slot| slot.load().uses_instances())
+    }
+
+    /// Returns whether calls of the named health check queue for the CPU.
+    pub fn check_is_short_of_cpu(&self, name: &str) -> bool {
+        let slot = self.0.plugins.slot(PluginKind::HealthCheck, name);
+        slot.is_some_and(|slot| slot.load().compute_queue.is_backlogged())
+    }
+
+    /// Returns the name of each health check that uses client certificates, with the one that expires first.
+    pub fn check_certificates(&self) -> Vec<(String, CheckCertificate)> {
+        let plugins = self.0.plugins.all();
+        plugins.filter_map(|one| Some((one.name.to_string(), one.certificates.first_to_expire()?))).collect()
     }
 
     /// Closes the pooled connections of health checks with their goodbye messages, and pools no more.
@@ -300,6 +318,7 @@ fn runtime(threads: usize) -> Result<Runtime, HostError> {
         // A guest may run for a whole epoch between polls of timers and I/O, so poll more often than the
         // default.
         .event_interval(8)
+        .max_io_events_per_tick(MAX_IO_EVENTS)
         .thread_name("plugin-guests")
         .enable_all()
         .build()

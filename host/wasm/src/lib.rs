@@ -10,8 +10,10 @@
 //!
 //! Each module depends only on those above it:
 //!
+//! - `call_clock/`: the time that a check waits for its target
 //! - `error`, `sanitize`, `clock_random`: errors; sanitising of guest text; clocks and random sources of
 //!   guests
+//! - `own_trouble`: failures on the node's side, which are never a verdict
 //! - `net/`: connections, TLS, DNS and egress rules
 //! - `input/`: the request of a call, the instance list of a filter, secrets
 //! - `policy/`: manifests, the operator's limits, the scope of one call
@@ -27,6 +29,7 @@
 //! - `fault_table`: the verdicts of a check for simulated faults of its target
 
 mod bindings;
+mod call_clock;
 mod clock_random;
 mod error;
 mod fault_table;
@@ -35,6 +38,7 @@ mod imports;
 mod input;
 mod kinds;
 mod net;
+mod own_trouble;
 mod policy;
 mod recording;
 mod runtime;
@@ -72,6 +76,7 @@ pub use policy::manifest::{
 };
 pub use recording::{RecordedCall, Recording};
 pub use runtime::call::CallCost;
+pub use runtime::client_certificates::CheckCertificate;
 pub use runtime::engine::MAX_POOL;
 pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
 pub use runtime::metrics::{PluginCounters, PluginMeter};

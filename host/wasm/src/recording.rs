@@ -46,6 +46,8 @@ pub struct Recording {
     /// Number of probes that get the same responses first, each with the state of the one before.
     #[serde(skip)]
     earlier_probes: u32,
+    #[serde(skip)]
+    is_shareable: bool,
 }
 
 impl Recording {
@@ -53,6 +55,11 @@ impl Recording {
     pub fn simulated(fault: TargetFault) -> Self {
         let mut rng = StdRng::seed_from_u64(1);
         Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), ..Self::default() }
+    }
+
+    /// Returns [`crate::CheckRun::is_shareable`] for the probe that was just recorded.
+    pub const fn is_shareable(&self) -> bool {
+        self.is_shareable
     }
 
     /// Returns whether it may hold a credential: one that was issued for a secret, or read from a file
@@ -177,12 +184,16 @@ impl PluginVersion {
         let settings = call.settings.clone();
         let run = move |tape, reuse| async move {
             let report = health_check::call_with_tape(&plugin, &call, tape, reuse).await;
-            match report.result {
-                Err(CallFailure::IoTimedOut) => Ok((health_check::timeout_verdict(call.deadline), None)),
-                result => result.map(|verdict| (verdict, report.saved_state)),
-            }
+            let is_shareable = health_check::is_shareable(&plugin, &report);
+            let output = match report.result {
+                Err(CallFailure::IoTimedOut) => (health_check::timeout_verdict(call.deadline), None),
+                result => (result?, report.saved_state),
+            };
+            Ok((output, is_shareable))
         };
-        self.run_recorded(&settings, responses, round, run).await
+        let (result, recording) = self.run_recorded(&settings, responses, round, run).await?;
+        let is_shareable = matches!(result, Ok((_, true)));
+        Some((result.map(|(output, _)| output), Recording { is_shareable, ..recording }))
     }
 
     /// Runs a lookup against `responses`. Without any, it asks the source.

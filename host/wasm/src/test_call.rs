@@ -50,7 +50,7 @@ pub struct TestCallReport {
     pub timeout_message: Option<String>,
     /// The key of the setting that the plugin rejected.
     pub rejected_setting: Option<String>,
-    /// Wall-clock time of the call, excluding the wait for a permit.
+    /// Duration of the call, without the time for which the node held it up.
     pub took: Duration,
     /// Resources used.
     pub cost: CallCost,
@@ -202,8 +202,9 @@ impl TestCallSetup {
                     Err(_) => None,
                 };
                 let denial = report.denial_hint.as_deref();
-                let verdict = verdict
-                    .map(|verdict| health_check::explain(verdict, &call.target, &report.scope, denial));
+                let verdict = verdict.map(|verdict| {
+                    health_check::explain(verdict, &call.target, &report.scope, &report.notes, denial)
+                });
                 let has_answer = report.result.is_ok() || denial.is_some();
                 let state = report.saved_state.clone();
                 let encode = |verdict: &Verdict| encode_verdict(verdict, state.clone());

@@ -6,9 +6,11 @@
 use crate::bindings::since_v0_1_7::dial::{DialError, Host, HostConnection, SecureError};
 use crate::bindings::since_v0_1_7::tls::Certificate;
 use crate::bindings::since_v0_1_7::types::Problem;
+use crate::call_clock;
 use crate::net::connection::{TargetConnection, TargetStream, connect_tcp, is_local_shortage};
 use crate::net::route::TargetRoute;
 use crate::net::tls::{self, GuestTlsOptions, TlsHandshake};
+use crate::own_trouble::OwnTrouble;
 use crate::sandbox::connection_pool::{MAX_GOODBYE_BYTES, PooledConnection};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{PrefixCall, PrefixReply};
@@ -125,14 +127,22 @@ pub(crate) async fn connect(
 pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duration>) -> io::Result<TcpStream> {
     let addresses = call.scope.route_mut().map(TargetRoute::begin_attempt).unwrap_or_default();
     let remaining = call.remaining();
-    let (stream, peer) = match timeout.filter(|timeout| *timeout < remaining) {
+    let connected = match timeout.filter(|timeout| *timeout < remaining) {
         // The call's deadline is the timeout.
         None => match call.take_handover() {
-            Some(handover) => call.wait(Box::pin(handover.connect(addresses, call.deadline))).await?,
-            None => call.wait(connect_tcp(&addresses, remaining)).await?,
+            Some(handover) => {
+                call.wait(Box::pin(handover.connect(addresses, call.deadline, call.notes.is_specific))).await
+            }
+            None => call.wait(connect_tcp(&addresses, remaining)).await,
         },
-        Some(limit) => call.wait(tokio::time::timeout(limit, connect_tcp(&addresses, limit))).await??,
+        Some(limit) => {
+            let connecting = call_clock::timeout(limit, Box::pin(connect_tcp(&addresses, limit)));
+            call.wait(connecting).await.unwrap_or_else(|timed_out| Err(timed_out.into()))
+        }
     };
+    let (stream, peer) = connected.inspect_err(|error| {
+        call.notes.trouble = is_local_shortage(error).then(OwnTrouble::out_of_sockets);
+    })?;
     call.scope.note_reached(peer);
     Ok(stream)
 }
@@ -303,14 +313,25 @@ pub(crate) async fn read(
         TargetStream::Plain(stream) => call.wait(stream.read_buf(&mut bytes)).await,
         TargetStream::Tls(stream, handshake) => {
             let read = call.wait(stream.read_buf(&mut bytes)).await;
+            if let Some(identity) = &handshake.identity {
+                match read {
+                    Ok(_) => identity.observe_response(&bytes),
+                    Err(_) => identity.observe_failure(stream),
+                }
+                call.notes.note_identity(identity);
+            }
             // With TLS 1.3, a server rejects the client certificate only now, if it reports it at all.
             if let Some(reason) = handshake.explain_read(&read) {
+                call.notes.note_hangup();
                 return Err(tls_error(&reason));
             }
             read
         }
         TargetStream::Broken | TargetStream::Replayed => return Err(DialError::Closed),
     };
+    if bytes.is_empty() {
+        call.notes.note_hangup();
+    }
     match read {
         Ok(count) => {
             // `with_capacity` may have rounded up.
@@ -319,7 +340,7 @@ pub(crate) async fn read(
         }
         // The TLS peer closed without `close_notify`; treat it as end of stream.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Vec::new()),
-        Err(error) => Err(dial_error(error)),
+        Err(error) => Err(step_error(call, error)),
     }
 }
 
@@ -331,16 +352,21 @@ pub(crate) async fn write(
     call.charge_traffic(bytes.len() as u64).ok_or(DialError::Denied)?;
     let written = match &mut connection.stream {
         TargetStream::Plain(stream) => call.wait(stream.write_all(bytes)).await,
-        TargetStream::Tls(stream, _) => {
-            call.wait(async {
+        TargetStream::Tls(stream, handshake) => {
+            let writing = call.wait(async {
                 stream.write_all(bytes).await?;
                 stream.flush().await
-            })
-            .await
+            });
+            let written = writing.await;
+            if let Some(identity) = handshake.identity.as_ref().filter(|_| written.is_err()) {
+                identity.observe_failure(stream);
+                call.notes.note_identity(identity);
+            }
+            written
         }
         TargetStream::Broken | TargetStream::Replayed => return Err(DialError::Closed),
     };
-    written.map_err(dial_error)
+    written.map_err(|error| step_error(call, error))
 }
 
 async fn start_tls(
@@ -366,7 +392,9 @@ pub(crate) async fn secure(
     let denied = SecureError::Failed(DialError::Denied);
     let Some(settings) = call.settings.clone() else { return Err(denied) };
     let Some(name) = call.target_name() else { return Err(denied) };
-    let handshake = TlsHandshake::new(Arc::clone(options), &settings, &name)?;
+    let handshake = TlsHandshake::new(Arc::clone(options), &settings, &name).inspect_err(|problem| {
+        call.notes.trouble = Some(OwnTrouble::tls_setting(&problem.key, &problem.message));
+    })?;
     Ok(encrypt(call, connection, handshake).await?)
 }
 
@@ -377,8 +405,14 @@ async fn encrypt(
 ) -> Result<Option<String>, DialError> {
     match std::mem::replace(&mut connection.stream, TargetStream::Broken) {
         TargetStream::Plain(stream) => {
-            let stream =
-                call.wait(handshake.connect_on_task(stream)).await.map_err(|reason| tls_error(&reason))?;
+            let connected = call.wait(handshake.connect_on_task(stream)).await;
+            if connected.is_err() {
+                call.notes.note_hangup();
+            }
+            if let Some(identity) = &handshake.identity {
+                call.notes.note_identity(identity);
+            }
+            let stream = connected.map_err(|reason| tls_error(&reason))?;
             let negotiated = stream.get_ref().1.alpn_protocol();
             let negotiated = negotiated.map(|name| String::from_utf8_lossy(name).into_owned());
             connection.stream = TargetStream::Tls(Box::new(stream), handshake);
@@ -412,6 +446,17 @@ impl From<SettingError> for Problem {
     fn from(SettingError { key, message }: SettingError) -> Self {
         Self { key, message }
     }
+}
+
+/// Converts the error of a step, and notes if the node caused it.
+pub(super) fn step_error(call: &mut CallState, error: io::Error) -> DialError {
+    let error = dial_error(error);
+    match error {
+        DialError::Denied => call.notes.trouble = Some(OwnTrouble::out_of_sockets()),
+        DialError::Closed => call.notes.note_hangup(),
+        _ => {}
+    }
+    error
 }
 
 pub(crate) fn dial_error(error: io::Error) -> DialError {
@@ -454,7 +499,7 @@ mod tests {
 
     #[test]
     fn local_resource_exhaustion_is_not_a_target_failure() {
-        for errno in [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL] {
+        for errno in [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL, Errno::NOBUFS, Errno::NOMEM] {
             assert!(matches!(dial_error(errno.into()), DialError::Denied));
         }
         assert!(matches!(dial_error(Errno::CONNREFUSED.into()), DialError::Refused));

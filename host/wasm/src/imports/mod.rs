@@ -17,5 +17,7 @@ mod usage;
 mod validation;
 pub(crate) mod wasi_http;
 mod wasi_names;
+mod wasi_tcp;
+mod wasi_timers;
 
 impl crate::bindings::since_v0_1_7::types::Host for crate::sandbox::guest_state::GuestState {}

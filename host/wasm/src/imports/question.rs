@@ -12,6 +12,19 @@ impl Host for GuestState {
     fn get_target(&mut self) -> wasmtime::Result<question::Target> {
         self.call.replay.stop_recording();
         self.call.replay.mark_uncacheable();
+        let CheckInput { target, is_address_only, .. } = self.check_input()?;
+        if *is_address_only {
+            return Ok(question::Target {
+                address: target.address.clone(),
+                port: target.port,
+                namespace: target.namespace.clone(),
+                group: String::new(),
+                service: String::new(),
+                cluster: String::new(),
+                metadata: Vec::new(),
+            });
+        }
+        self.call.notes.is_specific = true;
         let Target { address, port, namespace, group, service, cluster, metadata } =
             Target::clone(&self.check_input()?.target);
         Ok(question::Target { address, port, namespace, group, service, cluster, metadata })

@@ -9,6 +9,7 @@ impl Host for GuestState {
         // What the guest sends and decides from here on may differ between targets.
         self.call.replay.stop_recording();
         self.call.replay.mark_uncacheable();
+        self.call.notes.is_specific = true;
         Ok(self.check_input()?.state.clone())
     }
 
@@ -19,6 +20,7 @@ impl Host for GuestState {
         }
         // A cached verdict would save nothing.
         self.call.replay.mark_uncacheable();
+        self.call.notes.is_specific = true;
         self.call.saved_state = Some(state);
         Ok(())
     }

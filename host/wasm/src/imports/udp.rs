@@ -1,15 +1,16 @@
 //! The `udp` interface: datagrams to the target of the current check, within the limits of `dial`.
 
-use super::dial::{DialResult, describe_result, dial_error};
+use super::dial::{DialResult, describe_result, step_error};
 use crate::bindings::since_v0_1_7::dial::DialError;
 use crate::bindings::since_v0_1_7::udp::{Host, HostSocket};
+use crate::call_clock::timeout;
 use crate::net::datagram::{TargetSocket, is_unicast};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::trace::HostCallSource;
 use crate::trace::json::TraceBytes;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use wasmtime::component::Resource;
 
 /// Size of the IPv4 and UDP headers. Charged with each datagram sent, so that empty ones are limited too.
@@ -55,7 +56,7 @@ impl HostSocket for GuestState {
                 HostCallSource::Live(pending) => pending,
             };
         let result = match call.charge_traffic((datagram.len() as u64 + HEADER_BYTES) * socket.peers()) {
-            Some(()) => call.wait(socket.send(&datagram)).await.map_err(dial_error),
+            Some(()) => call.wait(socket.send(&datagram)).await.map_err(|error| step_error(call, error)),
             None => Err(DialError::Denied),
         };
         call.log_host_call("udp.send", started, || {
@@ -105,7 +106,7 @@ async fn open(call: &mut CallState) -> Result<TargetSocket, DialError> {
         return Err(DialError::Unreachable);
     }
     call.charge_connection().ok_or(DialError::Denied)?;
-    TargetSocket::connect(addresses).await.map_err(dial_error)
+    TargetSocket::connect(addresses).await.map_err(|error| step_error(call, error))
 }
 
 async fn receive(
@@ -120,7 +121,7 @@ async fn receive(
         None => call.wait(socket.receive()).await,
         Some(limit) => call.wait(timeout(limit, socket.receive())).await.map_err(|_| DialError::TimedOut)?,
     };
-    let (datagram, sender) = received.map_err(dial_error)?;
+    let (datagram, sender) = received.map_err(|error| step_error(call, error))?;
     call.scope.note_reached(sender);
     call.charge_traffic(datagram.len() as u64).ok_or(DialError::Denied)?;
     Ok(datagram)

@@ -1,6 +1,7 @@
 //! `wasi:sockets/ip-name-lookup` without a name server: it resolves addresses, and the name of
 //! a check's target.
 
+use crate::own_trouble::OwnTrouble;
 use crate::sandbox::guest_state::GuestState;
 use std::net::IpAddr;
 use wasmtime::component::Resource;
@@ -49,10 +50,19 @@ impl HostResolveAddressStream for GuestState {
     }
 }
 
-/// Required by [`Host`] to convert its errors.
+/// Converts the errors of name lookups and TCP sockets.
 impl network::Host for GuestState {
     fn convert_error_code(&mut self, error: SocketError) -> wasmtime::Result<ErrorCode> {
-        error.downcast()
+        let code = error.downcast()?;
+        match code {
+            ErrorCode::NewSocketLimit
+            | ErrorCode::OutOfMemory
+            | ErrorCode::AddressInUse
+            | ErrorCode::AddressNotBindable => self.call.notes.trouble = Some(OwnTrouble::out_of_sockets()),
+            ErrorCode::ConnectionRefused | ErrorCode::RemoteUnreachable => self.call.notes.trouble = None,
+            _ => {}
+        }
+        Ok(code)
     }
 
     fn network_error_code(

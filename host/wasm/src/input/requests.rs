@@ -64,6 +64,8 @@ pub(crate) struct CheckInput {
     pub(crate) state: Vec<u8>,
     /// Key of the setting that lists other ports of the target.
     pub(crate) ports_setting: Option<String>,
+    /// Whether the guest gets the target without its details.
+    pub(crate) is_address_only: bool,
 }
 
 /// The node that performs a lookup.

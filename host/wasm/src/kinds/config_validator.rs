@@ -5,6 +5,7 @@
 //! busy machine refuses no publish that an idle one accepts.
 
 use crate::bindings::since_v0_1_7::config_validator::exports::muster::plugin::validator as wit;
+use crate::call_clock::thread_cpu_time;
 use crate::error::PluginError;
 use crate::policy::call_scope::CallScope;
 use crate::runtime::call::{self, CallRequest, GuestError, GuestExport, GuestResult};
@@ -14,7 +15,6 @@ use crate::sandbox::guest_state::GuestState;
 use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use muster_core::config::{ValidatorFinding, ValidatorInput};
-use rustix::time::{ClockId, clock_gettime};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -50,10 +50,6 @@ pub(crate) async fn inspect(
     task.await
         .map_err(|error| task_error(&name, &error))?
         .map_err(|failure| failure.without_io(&name, DEADLINE))
-}
-
-fn thread_cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 impl GuestExport for ValidatorInput {

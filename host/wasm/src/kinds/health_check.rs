@@ -16,6 +16,7 @@ use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::{CallState, GuestState, HostCall};
+use crate::sandbox::probe_notes::ProbeNotes;
 use crate::sandbox::probe_replay::ProbeReplay;
 use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
@@ -66,13 +67,16 @@ impl VersionRef {
 pub struct CheckRun {
     /// The verdict on the target, or the error that prevented one.
     pub result: Result<Verdict, PluginError>,
-    /// Wall-clock time of the call, excluding the wait for a permit.
+    /// Duration of the call, without the time for which the node held it up.
     pub took: Duration,
     /// The guest's host calls, if tracing was requested.
     pub trace: Vec<HostCall>,
     /// The state for the next probe.
     /// It is that of the call, unless the guest saved one and returned a verdict.
     pub state: Vec<u8>,
+    /// Whether the verdict holds for every instance at this address: the check is pure, and this run read
+    /// neither its target's details nor a state, and saved none.
+    pub is_shareable: bool,
 }
 
 impl HealthCheck {
@@ -152,6 +156,7 @@ impl HealthCheck {
                 took: Duration::ZERO,
                 trace: Vec::new(),
                 state,
+                is_shareable: false,
             })
         })
     }
@@ -177,7 +182,13 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         let text = "the plugin is still being compiled".to_owned();
         let plugin = plugin.name.to_string();
         let result = Err(PluginError::Overloaded { plugin, text, is_own_limit: false });
-        return CheckRun { result, took: Duration::ZERO, trace: Vec::new(), state: call.state };
+        return CheckRun {
+            result,
+            took: Duration::ZERO,
+            trace: Vec::new(),
+            state: call.state,
+            is_shareable: false,
+        };
     }
     // A traced call must execute the guest.
     let use_cache = use_cache && !call.trace;
@@ -220,6 +231,10 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         // Retry with the full deadline: the lost time is not the target's fault.
         report = call::call(plugin, request(plugin, &call, is_test), &call).await;
     }
+    if let Some(not_after) = report.notes.certificate_expiry.filter(|_| !is_test) {
+        plugin.certificates.record(Instant::now(), &call.target, not_after);
+    }
+    let is_shareable = is_shareable(plugin, &report);
     let result = match report.result {
         Ok(verdict) => Ok(verdict),
         Err(CallFailure::IoTimedOut) if has_pooled => Ok(stale_connection_verdict(report.took)),
@@ -227,8 +242,9 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         Err(CallFailure::EndpointTimedOut) => Err(plugin.endpoint_timed_out(report.took)),
         Err(CallFailure::Plugin(error)) => Err(error),
     };
-    let result =
-        result.map(|verdict| explain(verdict, &call.target, &report.scope, report.denial_hint.as_deref()));
+    let result = result.map(|verdict| {
+        explain(verdict, &call.target, &report.scope, &report.notes, report.denial_hint.as_deref())
+    });
     if let Ok(verdict) = &result {
         plugin.meter.record_verdict(verdict.outcome);
     }
@@ -237,7 +253,14 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         took: report.took,
         trace: report.trace,
         state: report.saved_state.unwrap_or(call.state),
+        is_shareable,
     }
+}
+
+/// See [`CheckRun::is_shareable`].
+pub(crate) fn is_shareable(plugin: &LoadedPlugin, report: &CallReport<Verdict>) -> bool {
+    let has_verdict = matches!(report.result, Ok(_) | Err(CallFailure::IoTimedOut));
+    has_verdict && plugin.replay_cache.is_pure() && !report.notes.is_specific
 }
 
 /// Runs a check that gives up its instance if its target is slow to accept.
@@ -254,9 +277,15 @@ async fn call_with_handover(
         report = call::call(plugin, first, call) => return report,
         Ok(attempt) = handed_over => attempt,
     };
-    let Some(finished) = attempt.finish().await else {
-        plugin.meter.record_call(started.elapsed());
-        return CallReport::without_guest(Err(CallFailure::IoTimedOut), started.elapsed());
+    let notes = ProbeNotes { is_specific: attempt.is_specific, ..ProbeNotes::default() };
+    let finished = match attempt.finish(&plugin.shared.io_watch).await {
+        Some(Ok(finished)) => finished,
+        Some(Err(_)) => {
+            plugin.meter.record_call(started.elapsed());
+            let report = CallReport::without_guest(Err(CallFailure::IoTimedOut), started.elapsed());
+            return CallReport { notes, ..report };
+        }
+        None => return call::capped_report(plugin, started.elapsed()),
     };
     // It gets the full deadline, because the rest may be too short to start an instance.
     let second = CallRequest { handover: Some(Box::new(finished)), ..request(plugin, call, is_test) };
@@ -297,6 +326,7 @@ fn request(plugin: &LoadedPlugin, call: &CheckCall, is_test: bool) -> CallReques
             sealed: plugin.sealed.clone(),
             state: call.state.clone(),
             ports_setting: plugin.manifest.grants.ports.clone(),
+            is_address_only: plugin.manifest.instances.address_only,
         }),
         ..CallRequest::default()
     }
@@ -310,10 +340,19 @@ fn extra_endpoints(plugin: &LoadedPlugin, settings: &Settings) -> Option<Arc<Gra
     (!keys.is_empty()).then(build)
 }
 
-/// Adds what only the host knows to a verdict: a denial, or the address behind a failure.
-pub(crate) fn explain(verdict: Verdict, target: &Target, scope: &CallScope, denial: Option<&str>) -> Verdict {
+/// Adds what only the host knows to a verdict: a denial, its own trouble, or the address behind a failure.
+pub(crate) fn explain(
+    verdict: Verdict,
+    target: &Target,
+    scope: &CallScope,
+    notes: &ProbeNotes,
+    denial: Option<&str>,
+) -> Verdict {
     if let Some(denial) = denial {
         return after_denial(verdict, denial);
+    }
+    if let Some(trouble) = &notes.trouble {
+        return trouble.excuse(verdict);
     }
     let is_failure = matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
     let describe = |route: &TargetRoute| route.describe(parse_ip_literal(&target.address).is_none());

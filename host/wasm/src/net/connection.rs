@@ -48,9 +48,18 @@ async fn race(addresses: &[SocketAddr], time_left: Duration) -> io::Result<(TcpS
     }
 }
 
-/// Returns whether the node is out of file descriptors or local ports, which is not the target's fault.
+/// Returns whether the node is out of file descriptors, local ports, socket memory or epoll watches.
 pub(crate) fn is_local_shortage(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::ADDRNOTAVAIL))
+    const SHORTAGES: [Errno; 7] = [
+        Errno::MFILE,
+        Errno::NFILE,
+        Errno::ADDRNOTAVAIL,
+        Errno::ADDRINUSE,
+        Errno::NOBUFS,
+        Errno::NOMEM,
+        Errno::NOSPC,
+    ];
+    Errno::from_io_error(error).is_some_and(|errno| SHORTAGES.contains(&errno))
 }
 
 /// Returns the error that stands for a target whose addresses have all failed.

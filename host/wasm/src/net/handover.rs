@@ -6,13 +6,16 @@
 //! sent at that point.
 
 use super::connection::connect_tcp;
+use crate::call_clock::{self, IoWatch, MAX_DELAY, TimedOut};
 use futures_util::future::BoxFuture;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 /// Time for which the instance waits. It exceeds the round trip within a region.
 const PATIENCE: Duration = Duration::from_millis(20);
@@ -31,13 +34,20 @@ pub(crate) enum Handover {
 pub(crate) struct ConnectAttempt {
     addresses: Vec<SocketAddr>,
     connecting: BoxFuture<'static, Connected>,
-    deadline: Instant,
+    time_left: Duration,
+    /// Whether the cancelled run depended on its instance.
+    pub(crate) is_specific: bool,
 }
 
 impl Handover {
     /// Connects to one of `addresses`. Never returns if the attempt is handed over.
-    pub(crate) async fn connect(self, addresses: Vec<SocketAddr>, deadline: Instant) -> Connected {
-        let time_left = deadline.saturating_duration_since(Instant::now());
+    pub(crate) async fn connect(
+        self,
+        addresses: Vec<SocketAddr>,
+        deadline: Instant,
+        is_specific: bool,
+    ) -> Connected {
+        let time_left = deadline.saturating_duration_since(call_clock::now());
         let caller = match self {
             Self::Offered(caller) => caller,
             Self::Finished(tried, result) if tried == addresses => return result,
@@ -48,7 +58,8 @@ impl Handover {
         if let Ok(result) = timeout(PATIENCE, &mut connecting).await {
             return result;
         }
-        match caller.send(ConnectAttempt { addresses, connecting, deadline }) {
+        let time_left = deadline.saturating_duration_since(call_clock::now());
+        match caller.send(ConnectAttempt { addresses, connecting, time_left, is_specific }) {
             Ok(()) => std::future::pending().await,
             Err(attempt) => attempt.connecting.await,
         }
@@ -56,9 +67,11 @@ impl Handover {
 }
 
 impl ConnectAttempt {
-    /// Waits for the result. Returns `None` at the deadline of the call.
-    pub(crate) async fn finish(self) -> Option<Handover> {
-        let result = timeout_at(self.deadline, self.connecting).await.ok()?;
-        Some(Handover::Finished(self.addresses, result))
+    /// Waits for the result until the deadline of the call. Returns `None` if the node held it up too long.
+    pub(crate) async fn finish(self, watch: &Arc<IoWatch>) -> Option<Result<Handover, TimedOut>> {
+        let Self { addresses, connecting, time_left, .. } = self;
+        let waiting = pin!(async { call_clock::timeout(time_left, connecting).await });
+        let result = call_clock::run(watch, time_left + MAX_DELAY, waiting).await?;
+        Some(result.map(|connected| Handover::Finished(addresses, connected)))
     }
 }

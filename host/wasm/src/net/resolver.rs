@@ -6,7 +6,9 @@
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
 use parking_lot::Mutex;
+use rustix::io::Errno;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread;
@@ -121,7 +123,15 @@ impl PendingLookups {
 fn look_up(name: &str) -> ResolveResult {
     // Request one socket type, or each address is returned three times.
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
-    let found = getaddrinfo(Some(name), None, Some(hints)).map_err(classify)?;
+    let found = getaddrinfo(Some(name), None, Some(hints)).map_err(|error| {
+        // glibc reports a name as missing if it cannot open its own files. The thread is new, so the
+        // error number is from this lookup.
+        let cause = io::Error::last_os_error();
+        match Errno::from_io_error(&cause) {
+            Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => ResolveError::Unknown(cause.to_string()),
+            _ => classify(error),
+        }
+    })?;
     let addresses: Arc<[IpAddr]> = found.filter_map(Result::ok).map(|info| info.sockaddr.ip()).collect();
     if addresses.is_empty() { Err(ResolveError::Missing("no address".into())) } else { Ok(addresses) }
 }

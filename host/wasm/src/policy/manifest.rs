@@ -140,7 +140,7 @@ pub enum InstanceMode {
 
 /// The `[instances]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct InstancePolicy {
     /// Whether instances are reused.
     pub mode: InstanceMode,
@@ -152,11 +152,14 @@ pub struct InstancePolicy {
     /// with the target, never on time, randomness or earlier probes. The host then executes the start of the
     /// probe itself and caches verdicts by response.
     pub pure: bool,
+    /// Whether a check sees only the address, port and namespace of its target, so that instances can share
+    /// its probes although it reads the target.
+    pub address_only: bool,
 }
 
 impl Default for InstancePolicy {
     fn default() -> Self {
-        Self { mode: InstanceMode::Reuse, calls: 1000, idle: 64, pure: false }
+        Self { mode: InstanceMode::Reuse, calls: 1000, idle: 64, pure: false, address_only: false }
     }
 }
 

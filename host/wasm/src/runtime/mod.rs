@@ -2,6 +2,7 @@
 
 pub(crate) mod call;
 pub(crate) mod circuit_breaker;
+pub(crate) mod client_certificates;
 pub(crate) mod code;
 pub(crate) mod code_cache;
 pub(crate) mod descriptor;

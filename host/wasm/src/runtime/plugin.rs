@@ -1,5 +1,6 @@
 //! A loaded plugin version: its code, limits, idle instances, quarantine state and metrics.
 
+use crate::call_clock::{self, ComputeQueue, IoWatch};
 use crate::input::requests::CheckCall;
 use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
 use crate::net::egress::{EgressPolicy, HostGrants};
@@ -7,6 +8,7 @@ use crate::policy::call_scope::{CallScope, EgressContext};
 use crate::policy::manifest::{InstanceMode, ManifestLimits, PluginManifest};
 use crate::policy::operator_limits::{CappedLimits, PluginLimitCaps, apply_caps};
 use crate::runtime::circuit_breaker::{CallOutcome, CircuitBreakers, PluginCaller, QuarantineScope};
+use crate::runtime::client_certificates::ClientCertificates;
 use crate::runtime::code::LazyCode;
 use crate::runtime::engine::EpochTicker;
 use crate::runtime::metrics::PluginMeter;
@@ -46,6 +48,8 @@ pub(crate) struct HostShared {
     /// Serialises compilation, which takes a whole core on a shared machine.
     pub(crate) compiling: Mutex<()>,
     pub(crate) ticker: EpochTicker,
+    pub(crate) io_watch: Arc<IoWatch>,
+    pub(crate) guest_threads: usize,
     /// Permits for calls across all plugins; fewer than the pool has slots.
     pub(crate) in_flight: Semaphore,
     pub(crate) max_in_flight: usize,
@@ -92,6 +96,8 @@ pub(crate) struct LoadedPlugin {
     pub(crate) shared: Arc<HostShared>,
     pub(crate) meter: PluginMeter,
     pub(crate) permits: Semaphore,
+    pub(crate) compute_queue: Arc<ComputeQueue>,
+    pub(crate) certificates: ClientCertificates,
     /// Hosts that it may reach besides its targets.
     pub(crate) egress: Arc<EgressPolicy>,
     /// Secrets hidden from the guest.
@@ -153,6 +159,8 @@ impl LoadedPlugin {
             capped,
             descriptor: Arc::new(placeholder),
             inspection,
+            compute_queue: ComputeQueue::new(shared.guest_threads),
+            certificates: ClientCertificates::default(),
             shared,
             meter: PluginMeter::default(),
             permits,
@@ -247,7 +255,8 @@ impl LoadedPlugin {
         let mut store = Store::new(&self.shared.engine, state);
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(MAX_HOSTCALL_BYTES);
-        store.epoch_deadline_callback(|mut store| tick(&mut store.data_mut().call));
+        let queue = Arc::clone(&self.compute_queue);
+        store.epoch_deadline_callback(move |mut store| tick(&mut store.data_mut().call, &queue));
         store.set_epoch_deadline(1);
         store.data_mut().begin_call(call);
         let exports = self.code.get().await?.instantiate(&mut store).await?;
@@ -310,6 +319,7 @@ impl LoadedPlugin {
     /// Discards instances and connections that have been idle too long.
     pub(crate) fn sweep(&self, now: Instant) {
         self.pool.sweep(now);
+        self.certificates.sweep(now);
         let mut idle = self.idle.lock();
         let expired: Vec<_> = idle
             .extract_if(.., |guest| now.saturating_duration_since(guest.idle_since) >= IDLE_TIMEOUT)
@@ -430,17 +440,22 @@ pub(crate) struct OutOfCpu;
 
 /// Handles the end of an epoch. One that elapsed while the guest waited is not charged. Yields through tokio
 /// so that timers and I/O are polled, which wasmtime's own yield does not allow (pitfall 1).
-fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
+fn tick(call: &mut CallState, queue: &Arc<ComputeQueue>) -> wasmtime::Result<UpdateDeadline> {
     if std::mem::take(&mut call.skip_next_tick) {
         return Ok(UpdateDeadline::Continue(1));
     }
-    call.ticks = call.ticks.checked_sub(1).ok_or(OutOfCpu)?;
-    call.used_ticks += 1;
+    // Epochs also end while the thread is preempted. The measurement lacks the first and the current one.
+    let is_overcharged =
+        call_clock::cpu_time().is_some_and(|used| used.as_millis() + 2 <= u128::from(call.used_ticks));
+    if !is_overcharged {
+        call.ticks = call.ticks.checked_sub(1).ok_or(OutOfCpu)?;
+        call.used_ticks += 1;
+    }
     if matches!(call.scope, CallScope::Hook(..)) && !call.used_ticks.is_multiple_of(HOOK_TICKS_PER_TURN) {
         return Ok(UpdateDeadline::Continue(1));
     }
     call.yielded_at = Some(Instant::now());
-    Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now())))
+    Ok(UpdateDeadline::YieldCustom(1, Box::pin(Arc::clone(queue).yield_thread(call.used_ticks))))
 }
 
 #[cfg(test)]
@@ -454,7 +469,8 @@ mod tests {
             let mut call = CallState::without_budget(Instant::now());
             call.scope = scope;
             call.ticks = 30;
-            let updates: Vec<_> = std::iter::from_fn(|| tick(&mut call).ok()).collect();
+            let updates: Vec<_> =
+                std::iter::from_fn(|| tick(&mut call, &ComputeQueue::new(1)).ok()).collect();
             let yields = updates.iter().filter(|update| matches!(update, UpdateDeadline::YieldCustom(..)));
             assert_eq!((updates.len(), yields.count()), (30, expected_yields));
         }

@@ -1,5 +1,6 @@
 //! Store data: the guest's inert WASI context, its memory limiter and the state of the current call.
 
+use crate::call_clock;
 use crate::clock_random::NondeterminismFlag;
 use crate::input::redaction::SecretRedactor;
 use crate::input::requests::CheckInput;
@@ -13,6 +14,7 @@ use crate::policy::manifest::{DEFAULT_BODY_BYTES, PluginManifest};
 use crate::policy::operator_limits::CallLimit;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::http_queue::HttpQueue;
+use crate::sandbox::probe_notes::ProbeNotes;
 use crate::sandbox::probe_replay::{ProbeReplay, ReplayCacheUpdate};
 use crate::sandbox::resource_limiter::MemoryLimiter;
 use crate::sandbox::stderr::StderrCapture;
@@ -176,6 +178,7 @@ impl GuestState {
             cache_update,
             pooled,
             saved_state: call.saved_state.take(),
+            notes: std::mem::take(&mut call.notes),
         }
     }
 
@@ -234,12 +237,15 @@ pub(crate) struct FinishedCall {
     /// Connection to pool for the next probe.
     pub(crate) pooled: Option<PooledConnection>,
     pub(crate) saved_state: Option<Vec<u8>>,
+    pub(crate) notes: ProbeNotes,
 }
 
 /// State of the current call.
 pub(crate) struct CallState {
     pub(crate) scope: CallScope,
+    /// On the call's clock.
     pub(crate) deadline: Instant,
+    pub(crate) notes: ProbeNotes,
     /// Remaining connection budget.
     pub(crate) connections: u32,
     /// Number of open connections.
@@ -316,6 +322,7 @@ impl CallState {
         Self {
             scope: CallScope::Nothing,
             deadline,
+            notes: ProbeNotes::default(),
             connections: 0,
             open_connections: 0,
             traffic: 0,
@@ -465,7 +472,7 @@ impl CallState {
 
     /// Returns the time until the call's deadline.
     pub(crate) fn remaining(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
+        self.deadline.saturating_duration_since(call_clock::now())
     }
 
     /// Logs a host call if tracing was requested.

@@ -112,7 +112,7 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
 fn inert_wasi(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
     wasmtime_wasi_io(linker)?;
     wasi::clocks::wall_clock::add_to_linker::<_, WasiClocks>(linker, GuestState::clocks)?;
-    wasi::clocks::monotonic_clock::add_to_linker::<_, WasiClocks>(linker, GuestState::clocks)?;
+    wasi::clocks::monotonic_clock::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
     wasi::filesystem::types::add_to_linker::<_, WasiFilesystem>(linker, GuestState::filesystem)?;
     wasi::filesystem::preopens::add_to_linker::<_, WasiFilesystem>(linker, GuestState::filesystem)?;
     wasi::random::random::add_to_linker::<_, WasiRandom>(linker, random)?;
@@ -147,11 +147,8 @@ fn sockets(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
     wasi::sockets::network::add_to_linker::<_, WasiSockets>(linker, &options, GuestState::sockets)?;
     wasi::sockets::instance_network::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
     wasi::sockets::ip_name_lookup::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
-    wasi::sockets::tcp_create_socket::add_to_linker::<_, WasiSockets>(linker, |state| {
-        state.deny_ungranted_sockets();
-        state.sockets()
-    })?;
-    wasi::sockets::tcp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::tcp_create_socket::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
+    wasi::sockets::tcp::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
     // The WASI context refuses every UDP socket.
     wasi::sockets::udp_create_socket::add_to_linker::<_, WasiSockets>(linker, |state| {
         state.call.forbid("wasi-sockets has no UDP; use the `udp` interface (`Net::udp` in Rust)".into());

@@ -4,6 +4,7 @@ pub(crate) mod connection_pool;
 pub(crate) mod guest_state;
 pub(crate) mod http_queue;
 pub(crate) mod linker;
+pub(crate) mod probe_notes;
 pub(crate) mod probe_replay;
 pub(crate) mod resource_limiter;
 pub(crate) mod stderr;

@@ -4,7 +4,7 @@
 //! messages. Sockets exist only if the manifest grants them. They reach the current check's target and the
 //! addresses that both the manifest and the operator allow.
 
-use crate::clock_random::{MonotonicClock, NondeterminismFlag, WallClock};
+use crate::clock_random::{MonotonicClock, NondeterminismFlag, WallClock, monotonic_time, wall_time};
 use crate::net::egress::{EgressPolicy, MissingRule};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::stderr::StderrCapture;
@@ -41,6 +41,8 @@ pub(crate) fn wasi(
         install_taped_sources(&mut builder, tape);
     } else if manifest.instances.pure {
         nondeterminism.install(&mut builder);
+    } else {
+        builder.wall_clock(WallClock(wall_time)).monotonic_clock(MonotonicClock(monotonic_time()));
     }
     let sockets = manifest.grants.wasi_sockets.then(|| SocketPolicy::new(Arc::clone(egress)));
     if let Some(policy) = &sockets {

@@ -2,7 +2,7 @@
 
 use super::json::{Never, TraceBytes, TraceValue};
 use super::record_replay::{HostCallSource, TraceTape};
-use crate::clock_random::{MonotonicClock, RandomBytes, WallClock, nanos, random, wall_time};
+use crate::clock_random::{MonotonicClock, RandomBytes, WallClock, monotonic_time, nanos, random, wall_time};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn via_tape<T: TraceValue>(
 
 /// Installs clocks and random sources that go through the tape.
 pub(crate) fn install_taped_sources(builder: &mut WasiCtxBuilder, current: &CurrentTape) {
-    let started = Instant::now();
+    let elapsed = monotonic_time();
     let tape = &current.get();
     let wall = current.clone();
     let monotonic = tape.clone();
@@ -60,8 +60,7 @@ pub(crate) fn install_taped_sources(builder: &mut WasiCtxBuilder, current: &Curr
         let now = || nanos(wall_time());
         Duration::from_nanos(via_tape(&wall.get(), "wasi.wall-clock", Value::Null, now, 0))
     };
-    let monotonic =
-        move || via_tape(&monotonic, "wasi.monotonic-clock", Value::Null, || nanos(started.elapsed()), 0);
+    let monotonic = move || via_tape(&monotonic, "wasi.monotonic-clock", Value::Null, elapsed, 0);
     builder
         .wall_clock(WallClock(wall))
         .monotonic_clock(MonotonicClock(monotonic))

@@ -17,6 +17,7 @@ mod lookups;
 mod museum;
 mod pitfalls;
 mod pure;
+mod shortage;
 mod state_and_ports;
 mod support;
 mod tls;

@@ -127,3 +127,27 @@ pub async fn deviating_probe_is_retried(fixture: &HostFixture) {
     let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.counters.faults, [].into(), "a mismatch is not a fault");
 }
+
+#[tokio::test]
+async fn only_a_run_that_read_nothing_of_its_instance_is_shareable() {
+    let fixture = HostFixture::new().await;
+    for (guest, mode, is_pure, is_address_only, expected) in [
+        ("remembers", "", true, false, true),
+        ("remembers", "times", true, false, true),
+        ("remembers", "", false, false, false),
+        ("remembers", "looks", true, false, false),
+        ("remembers", "looks", true, true, true),
+        ("connects", "", true, false, false),
+    ] {
+        let declare = |manifest: &mut muster_wasm::PluginManifest| {
+            manifest.instances.pure = is_pure;
+            manifest.instances.address_only = is_address_only;
+        };
+        let check = fixture.check_with(guest, declare).await;
+        for stage in ["recorded", "evaluated", "cached"] {
+            let run = run(&check, fixture.silent, mode).await;
+            assert_eq!(run.is_shareable, expected, "{guest} {mode} {stage}");
+            assert!(!(expected && verdict_message(run.result).contains("web")), "it has seen its service");
+        }
+    }
+}

@@ -13,9 +13,11 @@ mod transport;
 use super::dial::connect_target;
 use crate::bindings::since_v0_1_7::fetch::{FetchError, Host, Request, Response, SecureError};
 use crate::bindings::since_v0_1_7::tls::Certificate;
+use crate::call_clock;
 use crate::input::sealed_secrets::{self, CallSecrets};
 use crate::net::task::on_task;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
+use crate::own_trouble::OwnTrouble;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, ResponseDetail, is_same_request};
@@ -142,10 +144,14 @@ impl GuestState {
                     && *cached_tls == tls_options
                     && is_same_request(cached_request, &request))
         };
+        let endpoint_since = self.call.on_endpoint.then(call_clock::now);
         let result = match self.call.replay.next_reply(|cached| endpoint.is_none() && is_match(cached))? {
             Some(PrefixReply::Fetched(result)) => *result,
             _ => self.fetch(endpoint.as_deref(), request, detail, tls_options).await,
         };
+        if let Some(since) = endpoint_since {
+            call_clock::refund(since);
+        }
         self.call.on_endpoint = false;
         self.call.log_host_call("fetch.send", started, || match &result {
             Ok(response) => format!("{summary}: {}, {} bytes", response.status, response.body.len()),
@@ -195,14 +201,17 @@ impl CallState {
         tls_options: Option<&Arc<GuestTlsOptions>>,
     ) -> Result<PreparedRequest, SecureError> {
         self.peer_certificate = None;
-        let destination =
-            self.destination(endpoint, &request, tls_options.map(|tls_options| &**tls_options))?;
+        let destination = self.destination(endpoint, &request, tls_options.map(|tls_options| &**tls_options));
+        if let Err(SecureError::Settings(problem)) = &destination {
+            self.notes.trouble = Some(OwnTrouble::tls_setting(&problem.key, &problem.message));
+        }
+        let destination = destination?;
         self.substitute_secrets(&mut request)?;
         self.charge_connection().ok_or(FetchError::Denied)?;
         self.charge_traffic(request.body.len() as u64).ok_or(FetchError::Denied)?;
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
         // A timeout beyond the call's deadline has no effect.
-        let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
+        let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| call_clock::now() + limit);
         let mut request = prepare(&destination, request).inspect_err(|error| {
             if matches!(error, FetchError::Denied) {
                 self.forbid("CONNECT and framing headers such as Content-Length cannot be granted".into());
@@ -214,9 +223,33 @@ impl CallState {
         Ok(PreparedRequest { destination, request, deadline })
     }
 
+    /// Performs a request, and notes if the node caused its failure.
     async fn exchange(&mut self, prepared: PreparedRequest, detail: ResponseDetail) -> FetchResult {
+        let identity = prepared.destination.tls.as_ref().and_then(|tls| tls.identity.clone());
+        let result = self.transfer(prepared, detail).await;
+        match &result {
+            Err(SecureError::Failed(FetchError::Denied)) => {
+                self.notes.trouble = Some(OwnTrouble::out_of_sockets())
+            }
+            Err(SecureError::Failed(FetchError::BadResponse(_) | FetchError::Tls(_)))
+            | Ok(Response { status: 408, .. }) => self.notes.note_hangup(),
+            _ => {}
+        }
+        let may_be_rejection = match &result {
+            Ok(response) => matches!(response.status, 400 | 401 | 403 | 495 | 496),
+            Err(error) => !matches!(error, SecureError::Failed(FetchError::TimedOut)),
+        };
+        match identity {
+            Some(identity) if may_be_rejection => self.notes.note_identity(&identity),
+            Some(identity) => self.notes.certificate_expiry = identity.not_after(),
+            None => {}
+        }
+        result
+    }
+
+    async fn transfer(&mut self, prepared: PreparedRequest, detail: ResponseDetail) -> FetchResult {
         let PreparedRequest { destination, mut request, deadline } = prepared;
-        let time_left = deadline.unwrap_or(self.deadline).saturating_duration_since(Instant::now());
+        let time_left = deadline.unwrap_or(self.deadline).saturating_duration_since(call_clock::now());
         let max_body = destination.max_body;
         // A status code cannot leak a secret.
         let secrets = self.secrets.as_deref().filter(|_| detail == ResponseDetail::All);
@@ -269,7 +302,7 @@ impl CallState {
         deadline: Option<Instant>,
     ) -> Result<TcpStream, FetchError> {
         let expected = self.target();
-        let timeout = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        let timeout = deadline.map(|deadline| deadline.saturating_duration_since(call_clock::now()));
         let stream = connect_target(self, timeout).await.map_err(connect_error)?;
         let as_header = |address: Option<SocketAddr>| HeaderValue::try_from(address?.to_string()).ok();
         if self.target() != expected
@@ -434,8 +467,13 @@ impl GuestState {
                 let found = self
                     .call
                     .wait_on_task(deadline, async move { addresses(server, &query_name).await })
-                    .await??;
-                (Some(host), found)
+                    .await
+                    .and_then(|found| found);
+                if matches!(found, Err(FetchError::TimedOut | FetchError::Other(_))) {
+                    let reason = format!("the name servers gave no answer for {host}");
+                    self.call.notes.trouble = Some(OwnTrouble::Resolver(reason));
+                }
+                (Some(host), found?)
             }
         };
         let check = |address: &IpAddr| self.egress.policy.allows(name.as_deref(), *address, port);

@@ -3,9 +3,11 @@
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use crate::bindings::since_v0_1_7::fetch::{FetchError, Response, SecureError};
+use crate::call_clock;
 use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
+use crate::net::tls::identity::ClientIdentity;
 use crate::net::tls::{self, TlsHandshake};
 use crate::sandbox::probe_replay::FetchResult;
 use crate::sanitize::one_line;
@@ -37,7 +39,7 @@ pub(super) async fn with_deadline<T>(
 ) -> Result<T, FetchError> {
     match deadline {
         None => Ok(future.await),
-        Some(deadline) => tokio::time::timeout_at(deadline, future).await.map_err(|_| FetchError::TimedOut),
+        Some(deadline) => call_clock::timeout_at(deadline, future).await.map_err(|_| FetchError::TimedOut),
     }
 }
 
@@ -103,10 +105,14 @@ pub(super) async fn exchange_on(
     match tls {
         None => Ok((send_request(stream, request, max_body, None).await?, None)),
         Some(handshake) => {
-            let stream =
+            let mut stream =
                 handshake.connect(stream).await.map_err(|reason| FetchError::Tls(one_line(&reason, 256)))?;
             let certificate = tls::peer_certificate(&stream).cloned();
-            Ok((send_request(stream, request, max_body, Some(&handshake)).await?, certificate))
+            let result = send_request(&mut stream, request, max_body, Some(&handshake)).await;
+            if let Some(identity) = handshake.identity.as_ref().filter(|_| result.is_err()) {
+                identity.observe_failure(&mut stream);
+            }
+            Ok((result?, certificate))
         }
     }
 }
@@ -119,7 +125,7 @@ pub(super) async fn send_request<S>(
     tls: Option<&TlsHandshake>,
 ) -> FetchResult
 where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    S: AsyncRead + AsyncWrite + Unpin + Send,
 {
     let to_fetch_error = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(tls_cause(&error)?)))
     {
@@ -144,7 +150,7 @@ where
     let mut connection = std::pin::pin!(connection);
     let mut result = std::pin::pin!(async move {
         let response = sender.send_request(request).await.map_err(to_fetch_error)?;
-        collect(response, max_body).await
+        collect(response, max_body, tls.and_then(|tls| tls.identity.as_deref())).await
     });
     tokio::select! {
         biased;
@@ -162,7 +168,11 @@ fn tls_cause(error: &hyper::Error) -> Option<&io::Error> {
 }
 
 /// Reads the response with at most `max_body` bytes of body. `None` keeps only the status.
-async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) -> FetchResult {
+async fn collect(
+    response: http::Response<Incoming>,
+    max_body: Option<usize>,
+    identity: Option<&ClientIdentity>,
+) -> FetchResult {
     let (head, mut incoming) = response.into_parts();
     let pair = |(name, value): (&HeaderName, &HeaderValue)| {
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -175,6 +185,9 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
         let Ok(data) = frame.into_data() else { continue };
+        if let Some(identity) = identity.filter(|_| head.status.is_client_error()) {
+            identity.observe_response(&data);
+        }
         let taken = &data[..data.len().min(remaining)];
         if max_body.is_some() {
             body.extend_from_slice(taken);

@@ -1,11 +1,12 @@
 //! Cache of TLS client configurations, keyed by certificate and key content. Frequent probes avoid parsing
 //! them again, and a changed secret takes effect on the next probe.
 
+use super::identity::{ObservedResolver, Validity};
 use super::{GuestTlsOptions, pem, setting_value};
 use muster_client::verifier;
 use muster_core::plugin::{SettingError, Settings};
 use parking_lot::Mutex;
-use rustls::{ClientConfig, Error, crypto::ring};
+use rustls::{ClientConfig, Error, client::Resumption, crypto::ring};
 use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -24,9 +25,15 @@ pub(super) static CONFIGS: TlsConfigCache = TlsConfigCache(Mutex::new(VecDeque::
 /// Entries ordered from oldest to newest.
 pub(super) struct TlsConfigCache(Mutex<VecDeque<CachedTlsConfig>>);
 
+pub(super) struct TlsConfig {
+    pub(super) client: Arc<ClientConfig>,
+    /// Of the client certificate.
+    pub(super) validity: Option<Validity>,
+}
+
 struct CachedTlsConfig {
     key: TlsConfigKey<'static>,
-    config: Arc<ClientConfig>,
+    config: Arc<TlsConfig>,
     created: Instant,
 }
 
@@ -76,7 +83,7 @@ impl TlsConfigCache {
         &self,
         options: &GuestTlsOptions,
         settings: &Settings,
-    ) -> Result<Arc<ClientConfig>, SettingError> {
+    ) -> Result<Arc<TlsConfig>, SettingError> {
         self.get_at(Instant::now(), options, settings)
     }
 
@@ -85,7 +92,7 @@ impl TlsConfigCache {
         now: Instant,
         options: &GuestTlsOptions,
         settings: &Settings,
-    ) -> Result<Arc<ClientConfig>, SettingError> {
+    ) -> Result<Arc<TlsConfig>, SettingError> {
         let cache_key = TlsConfigKey::new(options, settings);
         let is_expired = |entry: &CachedTlsConfig| now.saturating_duration_since(entry.created) >= CONFIG_TTL;
         if let Some(entry) = self.0.lock().iter().rfind(|entry| entry.key == cache_key)
@@ -106,7 +113,7 @@ impl TlsConfigCache {
     }
 }
 
-fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<ClientConfig, SettingError> {
+fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<TlsConfig, SettingError> {
     let problem = |key: &str, message: String| SettingError { key: key.to_owned(), message };
     let ca_problem = |message| problem(options.authorities.as_deref().unwrap_or_default(), message);
     let verifier = if cache_key.any_certificate {
@@ -122,10 +129,12 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Cli
         .map_err(|error| ca_problem(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
+    let mut validity = None;
     let mut config = match &options.identity {
         Some((certificate, key)) if !cache_key.certificate.is_empty() => {
             let chain =
                 pem::certificates(&cache_key.certificate).map_err(|reason| problem(certificate, reason))?;
+            validity = Validity::of(&chain);
             // The certificate and key may be in the same file.
             let text = if cache_key.key.is_empty() { &cache_key.certificate } else { &cache_key.key };
             let private_key = pem::key(text).map_err(|reason| problem(key, reason))?;
@@ -144,7 +153,12 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Cli
     let sendable = |name: &&String| (1..=MAX_PROTOCOL_LEN).contains(&name.len());
     let protocols = cache_key.protocols.iter().filter(sendable).take(MAX_PROTOCOLS);
     config.alpn_protocols = protocols.map(|name| name.as_bytes().to_vec()).collect();
-    Ok(config)
+    config.client_auth_cert_resolver = Arc::new(ObservedResolver(config.client_auth_cert_resolver));
+    if validity.and_then(Validity::problem).is_some() {
+        // Only a full handshake shows whether the server asks for the certificate.
+        config.resumption = Resumption::disabled();
+    }
+    Ok(TlsConfig { client: Arc::new(config), validity })
 }
 
 #[cfg(test)]
@@ -182,6 +196,6 @@ mod tests {
     fn invalid_alpn_names_are_skipped() {
         let protocols = [String::new(), "x".repeat(256), "h2".to_owned()].to_vec();
         let options = GuestTlsOptions { protocols, ..GuestTlsOptions::default() };
-        assert_eq!(CONFIGS.get(&options, &Settings::new()).unwrap().alpn_protocols, [b"h2"]);
+        assert_eq!(CONFIGS.get(&options, &Settings::new()).unwrap().client.alpn_protocols, [b"h2"]);
     }
 }

@@ -1,6 +1,7 @@
 //! Explains TLS failures in terms that an operator can act on.
 
 use super::TlsHandshake;
+use super::identity::is_rejection;
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 use std::{fmt::Write as _, io};
 
@@ -40,7 +41,7 @@ impl TlsHandshake {
                 None
             }
             Err(error) if cause(error).is_some() => Some(self.explain(error)),
-            Ok(0) | Err(_) if self.has_received || self.has_client_cert => None,
+            Ok(0) | Err(_) if self.has_received || self.identity.is_some() => None,
             Ok(0) | Err(_) => {
                 let (setting, _) = self.options.identity.as_ref()?;
                 Some(format!(
@@ -112,7 +113,7 @@ impl TlsHandshake {
             Alert::UnrecognisedName => format!("the server does not recognise the name {:?}", self.name),
             Alert::ProtocolVersion => "the server supports neither TLS 1.2 nor 1.3".to_owned(),
             Alert::CertificateRequired | Alert::HandshakeFailure | Alert::BadCertificate
-                if !self.has_client_cert =>
+                if self.identity.is_none() =>
             {
                 let verb = if alert == Alert::CertificateRequired { "requires" } else { "may require" };
                 match identity {
@@ -124,16 +125,7 @@ impl TlsHandshake {
                     None => format!("the server {verb} a client certificate"),
                 }
             }
-            Alert::BadCertificate
-            | Alert::UnsupportedCertificate
-            | Alert::CertificateRevoked
-            | Alert::CertificateExpired
-            | Alert::CertificateUnknown
-            | Alert::UnknownCA
-            | Alert::AccessDenied
-            | Alert::DecryptError
-                if self.has_client_cert =>
-            {
+            _ if is_rejection(alert) && self.identity.is_some() => {
                 let setting = identity.map(String::as_str).unwrap_or_default();
                 format!("the server rejected the client certificate in the setting {setting:?}: {alert:?}")
             }

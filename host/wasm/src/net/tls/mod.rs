@@ -3,10 +3,12 @@
 
 mod config_cache;
 mod errors;
+pub(crate) mod identity;
 mod pem;
 
 use super::task::on_task;
 use config_cache::CONFIGS;
+use identity::ClientIdentity;
 use muster_core::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde_json::{Value, json};
@@ -49,7 +51,8 @@ pub(crate) struct TlsHandshake {
     config: Arc<ClientConfig>,
     options: Arc<GuestTlsOptions>,
     name: String,
-    has_client_cert: bool,
+    /// Set if there is a client certificate.
+    pub(crate) identity: Option<Arc<ClientIdentity>>,
     /// Whether the CA setting is non-empty.
     has_custom_ca: bool,
     /// Whether data was received after the handshake.
@@ -68,10 +71,11 @@ impl TlsHandshake {
     ) -> Result<Self, SettingError> {
         let config = CONFIGS.get(&options, settings)?;
         let is_set = |key: &String| !setting_value(settings, key).is_empty();
+        let identity = options.identity.as_ref().filter(|(certificate, _)| is_set(certificate));
         Ok(Self {
-            config,
+            config: Arc::clone(&config.client),
             name: options.server_name.as_deref().unwrap_or(name).to_owned(),
-            has_client_cert: options.identity.as_ref().is_some_and(|(certificate, _)| is_set(certificate)),
+            identity: identity.map(|(setting, _)| ClientIdentity::new(setting.clone(), config.validity)),
             has_custom_ca: options.authorities.as_ref().is_some_and(is_set),
             has_received: false,
             options,
@@ -97,7 +101,11 @@ impl TlsHandshake {
         let name = ServerName::try_from(self.name.clone())
             .map_err(|_| format!("{:?} is not a valid server name", self.name))?;
         let connecting = TlsConnector::from(Arc::clone(&self.config)).connect(name, stream);
-        connecting.await.map_err(|error| self.explain(&error))
+        let connected = match &self.identity {
+            Some(identity) => identity.observe_handshake(Box::pin(connecting)).await,
+            None => connecting.await,
+        };
+        connected.map_err(|error| self.explain(&error))
     }
 
     /// Performs the handshake in a separate task, which is aborted when the future is dropped.

@@ -1,12 +1,15 @@
 //! Converts the ways in which a call can fail into plugin errors.
 
-use super::report::CallFailure;
+use super::report::{CallFailure, CallReport};
 use super::request::GuestError;
 use crate::bindings::since_v0_1_7::types;
 use crate::error::FaultKind;
+use crate::own_trouble::OwnTrouble;
 use crate::policy::denial::AccessDenial;
 use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};
+use crate::sandbox::resource_limiter::OutOfHostMemory;
 use crate::{PluginError, sanitize};
+use std::time::Duration;
 use wasmtime::PoolConcurrencyLimitError;
 
 pub(super) fn overloaded(plugin: &LoadedPlugin, text: &str) -> PluginError {
@@ -25,6 +28,31 @@ pub(super) fn attribute_to_denial(denial: &AccessDenial, failure: CallFailure) -
         }) => CallFailure::Plugin(PluginError::NotGranted { plugin, message, grant: denial.to_string() }),
         other => other,
     }
+}
+
+/// Attributes a fault that follows a shortage to the node, so that it does not count against the plugin.
+pub(super) fn attribute_to_shortage(
+    plugin: &LoadedPlugin,
+    trouble: Option<&OwnTrouble>,
+    failure: CallFailure,
+) -> CallFailure {
+    match (trouble, failure) {
+        (
+            Some(OwnTrouble::Shortage(reason)),
+            CallFailure::Plugin(PluginError::Fault { .. } | PluginError::Trap { .. }),
+        ) => CallFailure::Plugin(overloaded(plugin, reason)),
+        (_, other) => other,
+    }
+}
+
+/// Returns the failure of a call that did not get the CPU time to finish.
+pub(super) fn starved(plugin: &LoadedPlugin) -> CallFailure {
+    CallFailure::Plugin(overloaded(plugin, "the node is too short of CPU to finish the call"))
+}
+
+/// Returns the report of a check that reached the cap on its real time.
+pub(crate) fn capped_report<A>(plugin: &LoadedPlugin, took: Duration) -> CallReport<A> {
+    CallReport::without_guest(Err(starved(plugin)), took)
 }
 
 /// Returns the error for a target that responded too late for the guest to evaluate the response.
@@ -49,6 +77,9 @@ pub(super) fn trap_error(plugin: &LoadedPlugin, error: wasmtime::Error, stderr: 
     let name = plugin.name.to_string();
     if error.is::<OutOfCpu>() {
         return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
+    }
+    if error.is::<OutOfHostMemory>() {
+        return overloaded(plugin, &OutOfHostMemory.to_string());
     }
     let cause = error.root_cause().to_string();
     if cause.contains("fuel allocated for hostcalls") {

@@ -4,13 +4,15 @@ mod faults;
 mod report;
 mod request;
 
+pub(crate) use faults::capped_report;
 pub use report::CallCost;
 pub(crate) use report::{CallFailure, CallReport};
 pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, GuestResult, ValidateCall};
 
 use super::circuit_breaker::CallOutcome;
-use super::plugin::{GuestInstance, LoadedPlugin};
+use super::plugin::{GuestInstance, LoadedPlugin, OutOfCpu};
 use crate::PluginError;
+use crate::call_clock::{self, MAX_DELAY, timeout_at};
 use crate::imports::{dial, probe_prefix};
 use crate::net::route::TargetRoute;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
@@ -18,12 +20,15 @@ use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
 use crate::sandbox::wasi::{DialledPeers, SocketPolicy};
 use crate::trace::RecordedTimeout;
 use faults::{
-    attribute_to_denial, guest_error, instantiation_error, late_response_error, overloaded, trap_error,
+    attribute_to_denial, attribute_to_shortage, guest_error, instantiation_error, late_response_error,
+    overloaded, starved, trap_error,
 };
+use muster_core::plugin::PluginKind;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 /// Tenant of instances that serve recorded or replayed calls. Not a valid namespace name.
 const TAPE_TENANT: &str = "on a tape";
@@ -47,7 +52,7 @@ pub(crate) async fn call<E: GuestExport>(
     if request.tape.is_some() {
         // The usual limits apply to a recorded or replayed call, but its outcome is not counted.
         return match acquire_permits(plugin, arrived, request.deadline).await {
-            Ok((permits, started)) => call_with_limits(plugin, request, Some(permits), started, export).await,
+            Ok(permits) => call_on_clock(plugin, request, Some(permits), export).await,
             Err(error) => CallReport::not_started(error),
         };
     }
@@ -57,16 +62,16 @@ pub(crate) async fn call<E: GuestExport>(
     };
     // A cached prefix needs no instance, so its permits are acquired afterwards.
     let waits_in_host = matches!(request.replay, ProbeReplay::Cached(_)) && !plugin.limits_own_calls();
-    let (permits, started) = if waits_in_host {
-        (None, arrived)
+    let permits = if waits_in_host {
+        None
     } else {
         match acquire_permits(plugin, arrived, request.deadline).await {
-            Ok((permits, started)) => (Some(permits), started),
+            Ok(permits) => Some(permits),
             Err(error) => return reject(error, request.pooled),
         }
     };
-    let report = call_with_limits(plugin, request, permits, started, export).await;
-    let ended = started + report.took;
+    let report = call_on_clock(plugin, request, permits, export).await;
+    let ended = Instant::now();
     match &report.result {
         Ok(_) | Err(CallFailure::IoTimedOut) => {
             plugin.meter.record_call(report.took);
@@ -95,19 +100,21 @@ pub(crate) async fn call<E: GuestExport>(
     report
 }
 
-/// Acquires a per-plugin and a global permit. Returns them with the time of acquisition.
+/// Acquires a per-plugin and a global permit.
 async fn acquire_permits(
     plugin: &LoadedPlugin,
     arrived: Instant,
     timeout: Duration,
-) -> Result<([SemaphorePermit<'_>; 2], Instant), PluginError> {
+) -> Result<[SemaphorePermit<'_>; 2], PluginError> {
     let per_plugin = &plugin.permits;
     let global = &plugin.shared.in_flight;
     if let Ok(per_plugin) = per_plugin.try_acquire()
         && let Ok(global) = global.try_acquire()
     {
-        return Ok(([per_plugin, global], arrived));
+        return Ok([per_plugin, global]);
     }
+    // The wait for an instance is not the target's fault.
+    let _hold = call_clock::hold();
     let expires_at = arrived + timeout;
     let per_plugin = acquire_permit(per_plugin, expires_at).await;
     let per_plugin = per_plugin.ok_or_else(|| PluginError::Overloaded {
@@ -118,23 +125,38 @@ async fn acquire_permits(
     let global = acquire_permit(global, expires_at).await;
     let global =
         global.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;
-    Ok(([per_plugin, global], Instant::now()))
+    Ok([per_plugin, global])
 }
 
 async fn acquire_permit(semaphore: &Semaphore, expires_at: Instant) -> Option<SemaphorePermit<'_>> {
     // The semaphores are never closed.
-    timeout_at(expires_at, semaphore.acquire()).await.ok()?.ok()
+    tokio::time::timeout_at(expires_at, semaphore.acquire()).await.ok()?.ok()
+}
+
+/// Runs a health check on a clock of its own. Other kinds judge no target, and keep to real time.
+async fn call_on_clock<E: GuestExport>(
+    plugin: &LoadedPlugin,
+    request: CallRequest,
+    permits: Option<[SemaphorePermit<'_>; 2]>,
+    export: &E,
+) -> CallReport<E::Output> {
+    let cap = request.deadline + MAX_DELAY;
+    let running = pin!(call_with_limits(plugin, request, permits, export));
+    if plugin.kind() != PluginKind::HealthCheck {
+        return running.await;
+    }
+    call_clock::run(&plugin.shared.io_watch, cap, running).await.unwrap_or_else(|| capped_report(plugin, cap))
 }
 
 async fn call_with_limits<E: GuestExport>(
     plugin: &LoadedPlugin,
     request: CallRequest,
     permits: Option<[SemaphorePermit<'_>; 2]>,
-    mut started: Instant,
     export: &E,
 ) -> CallReport<E::Output> {
     let deadline = plugin.manifest.limits.deadline.map_or(request.deadline, |max| max.min(request.deadline));
-    let mut expires_at = started + deadline;
+    let started = call_clock::now();
+    let expires_at = started + deadline;
     let tape = request.tape;
     let reuse = request.reuse;
     let mut call = CallState::new(&plugin.manifest, request.scope, expires_at, request.trace, tape.clone());
@@ -143,6 +165,12 @@ async fn call_with_limits<E: GuestExport>(
     call.check_input = request.check_input;
     if let Some(cpu) = request.cpu {
         call.ticks = u32::try_from(cpu.as_millis()).unwrap_or(u32::MAX);
+    }
+    // A check's clock stands while it computes, so its deadline limits the computation separately.
+    let deadline_ticks = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
+    let deadline_limits_cpu = plugin.kind() == PluginKind::HealthCheck && deadline_ticks <= call.ticks;
+    if deadline_limits_cpu {
+        call.ticks = deadline_ticks;
     }
     let may_share = tape.is_none() || reuse;
     call.replay = request.replay;
@@ -154,30 +182,23 @@ async fn call_with_limits<E: GuestExport>(
         // Wait for the target without occupying an instance.
         let prefix_result = timeout_at(expires_at, Box::pin(probe_prefix::run_prefix(&mut call))).await;
         let early_result = if prefix_result.is_err() {
+            call.notes.trouble = None;
             Some(Err(CallFailure::IoTimedOut))
         } else {
             export.cached_output(&mut call).map(Ok)
         };
         if let Some(result) = early_result {
-            let report = CallReport::without_guest(result, Instant::now() - started);
-            return CallReport { pooled: call.pooled, scope: call.scope, ..report };
+            let report = CallReport::without_guest(result, call_clock::guest_now() - started);
+            return CallReport { pooled: call.pooled, scope: call.scope, notes: call.notes, ..report };
         }
-        target_was_slow = started.elapsed() > deadline / 2;
+        target_was_slow = call.remaining() < deadline / 2;
     }
     let _permits = match permits {
         Some(permits) => permits,
-        None => {
-            let arrived = Instant::now();
-            let (permits, acquired) = match acquire_permits(plugin, arrived, deadline).await {
-                Ok(acquired) => acquired,
-                Err(error) => return CallReport::not_started(error),
-            };
-            // The wait for an instance is not the target's fault.
-            started += acquired - arrived;
-            expires_at = started + deadline;
-            call.deadline = expires_at;
-            permits
-        }
+        None => match acquire_permits(plugin, Instant::now(), deadline).await {
+            Ok(permits) => permits,
+            Err(error) => return CallReport::not_started(error),
+        },
     };
     if plugin.manifest.grants.wasi_sockets
         && call.scope.route().is_some_and(TargetRoute::has_several_addresses)
@@ -192,22 +213,23 @@ async fn call_with_limits<E: GuestExport>(
     let mut guest = if may_share { plugin.take_idle(tenant.as_deref()) } else { None };
     // Boxed because the future is large and would be copied once per enclosing function.
     let running = Box::pin(run(plugin, &mut guest, call, tenant, export));
-    let mut busy = BusyTime::default();
-    let call_result = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
+    let mut busy = Duration::ZERO;
+    let call_result = if tape.is_some() {
         timeout_at(expires_at, measure_busy_time(running, &mut busy)).await
     } else {
         timeout_at(expires_at, running).await
     };
     let now = Instant::now();
-    let took = now - started;
+    let took = (call_clock::guest_now() - started).max(busy);
     let Some(mut guest) = guest else {
-        let error = match call_result {
-            Err(_) if target_was_slow => late_response_error(plugin),
-            Ok(Err(error)) => instantiation_error(plugin, error),
-            Ok(Ok(_)) | Err(_) => PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline },
+        let failure = match call_result {
+            Ok(Err(error)) => CallFailure::Plugin(instantiation_error(plugin, error)),
+            Ok(Ok(_)) | Err(_) => starved(plugin),
         };
-        return CallReport::without_guest(Err(CallFailure::Plugin(error)), took);
+        return CallReport::without_guest(Err(failure), took);
     };
+    let missed_deadline =
+        || CallFailure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline });
     let waiting = guest.store.data().call.waiting;
     let on_endpoint = guest.store.data().call.on_endpoint;
     // A timeout of another endpoint says nothing about the check's target.
@@ -219,22 +241,22 @@ async fn call_with_limits<E: GuestExport>(
         Ok(Ok(Ok(output))) => Ok(output),
         Ok(Ok(Err(trouble))) => Err(CallFailure::Plugin(guest_error(plugin, trouble))),
         Ok(Err(error)) if error.is::<RecordedTimeout>() => Err(timeout_failure()),
+        Ok(Err(error)) if error.is::<OutOfCpu>() && deadline_limits_cpu => Err(missed_deadline()),
         Ok(Err(error)) => Err(CallFailure::Plugin(trap_error(plugin, error, stderr(&guest)))),
         Err(_) if waiting => Err(timeout_failure()),
         Err(_) if target_was_slow => Err(CallFailure::Plugin(late_response_error(plugin))),
-        Err(_) => Err(socket_timeout(&guest, busy, took).unwrap_or_else(|| {
-            CallFailure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline })
-        })),
+        Err(_) if was_starved(plugin, &guest.store.data().call, deadline_ticks) => Err(starved(plugin)),
+        Err(_) => Err(socket_timeout(&guest).unwrap_or_else(missed_deadline)),
     };
     if let Some(tape) = &tape {
         tape.scan_log(&guest.store.data().stderr.contents());
     }
-    let cost = CallCost { cpu_time: busy.total, ..cost(plugin, &guest) };
+    let cost = CallCost { cpu_time: busy, ..cost(plugin, &guest) };
     if tape.is_none() {
         let used = guest.store.data().call.used_ticks;
         plugin.meter.record_usage(used.into(), cost.memory);
     }
-    let FinishedCall { scope, trace, denial, cache_update, pooled, saved_state } =
+    let FinishedCall { scope, trace, denial, cache_update, pooled, saved_state, mut notes } =
         guest.store.data_mut().end_call();
     if result.is_ok() && may_share {
         plugin.release_instance(guest, now);
@@ -246,8 +268,14 @@ async fn call_with_limits<E: GuestExport>(
     // The outcome of a recorded call must not depend on host state, which a replay does not consult.
     let result = match denial.filter(|denial| denial.is_missing_grant() && tape.is_none()) {
         Some(denial) => result.map_err(|failure| attribute_to_denial(&denial, failure)),
+        None if tape.is_none() => {
+            result.map_err(|failure| attribute_to_shortage(plugin, notes.trouble.as_ref(), failure))
+        }
         None => result,
     };
+    if matches!(result, Err(CallFailure::IoTimedOut)) {
+        notes.trouble = None;
+    }
     CallReport {
         result,
         took,
@@ -259,32 +287,24 @@ async fn call_with_limits<E: GuestExport>(
         pooled,
         saved_state,
         replay_mismatch,
+        notes,
     }
 }
 
-/// Time a call spent running rather than waiting.
-#[derive(Clone, Copy, Default)]
-struct BusyTime {
-    total: Duration,
-    /// When the most recent poll began.
-    polled_at: Option<Instant>,
-}
-
-impl BusyTime {
-    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a guest that is
-    /// computing or starved of a thread then runs until a tick makes it yield, and a waiting one does not.
-    fn was_waiting(self, yielded_at: Option<Instant>, took: Duration) -> bool {
-        yielded_at < self.polled_at && self.total < took / 2
-    }
+/// Returns whether a call that ran out of real time mostly waited for a thread. The timeout polls it once
+/// more: a guest with work to do then runs until a tick makes it yield, and a sleeping one does not.
+fn was_starved(plugin: &LoadedPlugin, call: &CallState, deadline_ticks: u32) -> bool {
+    plugin.kind() != PluginKind::HealthCheck
+        && call.yielded_at >= Some(call.deadline)
+        && call.used_ticks < deadline_ticks / 2
 }
 
 /// Measures the time spent polling `running`.
-async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut BusyTime) -> F::Output {
+async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Duration) -> F::Output {
     poll_fn(|context| {
         let started = Instant::now();
         let polled = running.as_mut().poll(context);
-        busy.polled_at = Some(started);
-        busy.total += started.elapsed();
+        *busy += started.elapsed();
         polled
     })
     .await
@@ -292,9 +312,9 @@ async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: 
 
 /// Classifies the timeout of a guest that was waiting on WASI sockets. Returns `None` if it was not waiting
 /// for a known peer.
-fn socket_timeout(guest: &GuestInstance, busy: BusyTime, took: Duration) -> Option<CallFailure> {
+fn socket_timeout(guest: &GuestInstance) -> Option<CallFailure> {
     let state = guest.store.data();
-    match state.sockets.as_ref().filter(|_| busy.was_waiting(state.call.yielded_at, took))?.dialled() {
+    match state.sockets.as_ref()?.dialled() {
         DialledPeers::None => None,
         DialledPeers::Target => Some(CallFailure::IoTimedOut),
         DialledPeers::Others => Some(CallFailure::EndpointTimedOut),

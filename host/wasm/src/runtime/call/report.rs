@@ -2,6 +2,7 @@
 
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::connection_pool::PooledConnection;
+use crate::sandbox::probe_notes::ProbeNotes;
 use crate::sandbox::probe_replay::ReplayCacheUpdate;
 use crate::{HostCall, PluginError};
 use std::time::Duration;
@@ -48,6 +49,7 @@ pub(crate) struct CallReport<A> {
     pub(crate) saved_state: Option<Vec<u8>>,
     /// The call deviated from the cached prefix and must be retried.
     pub(crate) replay_mismatch: bool,
+    pub(crate) notes: ProbeNotes,
 }
 
 impl<A> CallReport<A> {
@@ -64,6 +66,7 @@ impl<A> CallReport<A> {
             pooled: None,
             saved_state: None,
             replay_mismatch: false,
+            notes: ProbeNotes::default(),
         }
     }
 

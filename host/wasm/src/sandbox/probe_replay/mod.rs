@@ -363,9 +363,13 @@ impl ProbeReplayCache {
         Self { entries: Mutex::default(), is_pure: is_pure.into() }
     }
 
+    pub(crate) fn is_pure(&self) -> bool {
+        self.is_pure.load(Ordering::Relaxed)
+    }
+
     /// Returns the initial replay state for a call with these settings.
     pub(crate) fn lookup(&self, settings: &Arc<Settings>, has_pooled: bool) -> ProbeReplay {
-        if !self.is_pure.load(Ordering::Relaxed) {
+        if !self.is_pure() {
             return ProbeReplay::Disabled;
         }
         match self.entries.lock().get(settings).and_then(|pair| pair[usize::from(has_pooled)].as_ref()) {
