@@ -12,11 +12,11 @@ use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, StatusCondition};
 use muster_cluster::RequestKind;
 use muster_cluster::member::Member;
-use muster_core::Millis;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{NamingCounters, ParamLimits, SourceSilence};
 use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
+use muster_core::{Millis, ServiceKey};
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_rollout::plugin_failures::PluginFailures;
@@ -101,9 +101,22 @@ impl StatusCollector {
         }
     }
 
-    /// Returns when the certificate of each port with TLS expires.
-    pub(crate) fn certificates(&self) -> Vec<(&'static str, Millis)> {
-        (self.0.sources.certificates)()
+    /// Returns when the certificates of the ports with TLS, and those of the health checks, expire.
+    pub(crate) fn certificates(&self) -> Vec<ServerCertificate> {
+        let StatusSources { certificates, plugins, clock, .. } = &self.0.sources;
+        let describe = |port, service, not_after: Millis| ServerCertificate {
+            port,
+            service,
+            not_after: not_after.0,
+            seconds_left: not_after.since(clock.date()).0.div_ceil(1_000),
+        };
+        let of_ports = certificates().into_iter().map(|(port, expiry)| describe(port.into(), None, expiry));
+        let of_checks = plugins.check_certificates().into_iter().map(|(check, certificate)| {
+            let target = &certificate.target;
+            let service = ServiceKey::new(&target.namespace, &target.group, &target.service);
+            describe(format!("check:{check}"), Some(service.to_string()), certificate.not_after)
+        });
+        of_ports.chain(of_checks).collect()
     }
 
     pub(crate) async fn report(&self) -> StatusReport {
@@ -115,11 +128,6 @@ impl StatusCollector {
         let condition = |state: &StatusCondition| {
             MemberCondition::from_failure(state.failure().map(Arc::unwrap_or_clone))
         };
-        let certificates = self.certificates().into_iter().map(|(port, not_after)| ServerCertificate {
-            port: port.into(),
-            not_after: not_after.0,
-            seconds_left: not_after.since(clock.date()).0.div_ceil(1_000),
-        });
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
         let versions =
             VersionReporter::new(plugins.clone(), rollouts.clone(), members.clone(), clock.clone());
@@ -144,7 +152,7 @@ impl StatusCollector {
             registry: counters.as_ref().map(|counters| registry_counts(counters, silence.flatten())),
             access: Some(access.status()),
             admission: Some(self.admission()),
-            certificates: Some(certificates.collect()),
+            certificates: Some(self.certificates()),
             encryption: self.0.sources.configs.encryption_status(),
             plugin_failures: self.plugin_failures(counters),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),

@@ -222,9 +222,13 @@ types! {
         pub seconds_ago: u64,
     }
 
-    /// The certificate of a port with TLS.
+    /// The certificate of a port with TLS, or the client certificate of a health check that expires first.
     pub struct ServerCertificate {
+        /// `http`, `grpc`, or `check:` and the name of a health check.
         pub port: String,
+        /// For a health check, one of the services that it uses the certificate for.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub service: Option<String>,
         pub not_after: u64,
         /// By the member's clock; 0 once it has expired.
         pub seconds_left: u64,

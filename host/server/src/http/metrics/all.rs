@@ -27,7 +27,7 @@ metrics! { CURRENT:
     BUILD_INFO = Gauge "muster_build_info" ["version", "arch"]
         "Always 1; the labels identify the build";
     CERTIFICATE_EXPIRY = Gauge "muster_certificate_expiry_timestamp_seconds" ["port"]
-        "When the server certificate of the http or grpc port expires, in seconds since the Unix epoch";
+        "When the certificate of the http or grpc port, or of a check (check:TYPE), expires, in Unix seconds";
     RELOAD_SUCCESSFUL = Gauge "muster_last_reload_successful" []
         "1 unless the latest reload of the settings and certificates (SIGHUP) failed";
     LOG_HELD = Counter "muster_log_held_lines_total" []

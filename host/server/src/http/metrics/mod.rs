@@ -102,8 +102,8 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
     let naming_counters = naming_counters.ok().and_then(Result::ok);
     write_node(&mut scrape, status, &durable);
-    for (port, not_after) in app.collector.certificates() {
-        scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[port], not_after.0 / 1_000);
+    for certificate in app.collector.certificates() {
+        scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[&certificate.port], certificate.not_after / 1_000);
     }
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
     if let Some((counters, distro, facts, silence)) = &naming_counters {

@@ -261,16 +261,23 @@ fn provider(
 
 fn certificate(
     name: &str,
-    ServerCertificate { port, not_after, seconds_left }: &ServerCertificate,
+    ServerCertificate { port, service, not_after, seconds_left }: &ServerCertificate,
 ) -> Option<Problem> {
     let (code, verb) = match seconds_left {
         0 => (Code::CertificateExpired, "expired"),
         1..MIN_CERTIFICATE_SECONDS => (Code::CertificateExpiring, "expires"),
         _ => return None,
     };
-    let detail =
-        format!("the certificate of {port}.tls {verb} at {}", format_utc(Millis(*not_after), "%F %T UTC"));
-    let advice = "replace the certificate, and send SIGHUP to the node";
+    let (subject, advice) = match port.strip_prefix("check:").zip(service.as_ref()) {
+        Some((check, service)) => (
+            format!("the client certificate of the {check} check of {service}"),
+            "replace it in the check's secret; an expired one gives no verdicts",
+        ),
+        None => {
+            (format!("the certificate of {port}.tls"), "replace the certificate, and send SIGHUP to the node")
+        }
+    };
+    let detail = format!("{subject} {verb} at {}", format_utc(Millis(*not_after), "%F %T UTC"));
     Some(Problem::of_member(code, name, format!("on {name}, {detail}"), advice).with_detail(Some(&detail)))
 }
 
