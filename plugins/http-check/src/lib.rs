@@ -18,7 +18,11 @@ impl HealthCheck for Http {
         Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a request returns an expected status")
             .setting(Setting::text("path", "request path").default(""))
             .setting(
-                Setting::text("headers", "request headers as name:value pairs, separated by |").default(""),
+                Setting::text(
+                    "headers",
+                    "request headers as name:value, separated by |; a value with a colon is not sent",
+                )
+                .default(""),
             )
             .setting(Setting::secret("token", "secret that replaces ${secret.token} in the headers"))
             .setting(

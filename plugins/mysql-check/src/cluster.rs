@@ -23,11 +23,13 @@ pub(crate) enum ClusterProblem {
     /// Galera refuses reads and writes outside the primary component.
     GaleraWithoutQuorum,
     GaleraNotReady,
+    /// Percona XtraDB Cluster still serves clients, but asks proxies to send them elsewhere.
+    GaleraMaintenance,
     /// A donor, or a server with `wsrep_desync`, serves clients but may fall behind.
     GaleraDesynced,
     /// Group Replication serves reads, and makes writes wait.
     GroupWithoutQuorum,
-    /// The member is offline, recovering or expelled.
+    /// The member is offline, recovering or expelled. After a restart it can be writable.
     OutsideGroup,
     /// The server does not tell the account. The text says what to do.
     Unknown(&'static str),
@@ -59,10 +61,13 @@ impl ClusterProblem {
             return Ok(Some(Self::Unknown("Galera's state is unknown: allow SHOW GLOBAL STATUS")));
         };
         let rejects_queries = variables.get("wsrep_reject_queries").is_some_and(|value| value != "NONE");
+        let is_in_maintenance = matches!(variables.get("pxc_maint_mode"), Some("MAINTENANCE" | "SHUTDOWN"));
         Ok(if !component.eq_ignore_ascii_case("Primary") {
             Some(Self::GaleraWithoutQuorum)
         } else if rejects_queries || status.is_on("wsrep_ready") == Some(false) {
             Some(Self::GaleraNotReady)
+        } else if is_in_maintenance {
+            Some(Self::GaleraMaintenance)
         } else {
             (status.get("wsrep_local_state") != Some(SYNCED)).then_some(Self::GaleraDesynced)
         })
@@ -88,8 +93,15 @@ impl ClusterProblem {
     }
 
     /// Returns a failure if the server cannot serve its clients, and otherwise a warning.
-    pub(crate) fn verdict(self, is_read_only: bool) -> Verdict {
-        const MINORITY: &str = "the server does not reach a majority of its replication group";
+    pub(crate) fn verdict(self, serves_only_readers: bool) -> Verdict {
+        // Without its group, a member can serve old data, but a write would hang or never reach the others.
+        let without_group = |code, message: &str| {
+            if serves_only_readers {
+                Verdict::warning("mysql.link-down", message)
+            } else {
+                Verdict::failed(code, message)
+            }
+        };
         match self {
             Self::GaleraWithoutQuorum => {
                 Verdict::failed("mysql.no-quorum", "the server is outside Galera's primary component")
@@ -98,13 +110,18 @@ impl ClusterProblem {
                 "mysql.not-ready",
                 "Galera refuses queries: wsrep_ready is off, or wsrep_reject_queries is set",
             ),
+            Self::GaleraMaintenance => {
+                Verdict::failed("mysql.maintenance", "the server is being drained: pxc_maint_mode is set")
+            }
             Self::GaleraDesynced => {
                 Verdict::warning("mysql.desynced", "the server is not synced with its Galera cluster")
             }
-            Self::GroupWithoutQuorum if is_read_only => Verdict::warning("mysql.link-down", MINORITY),
-            Self::GroupWithoutQuorum => Verdict::failed("mysql.no-quorum", MINORITY),
+            Self::GroupWithoutQuorum => without_group(
+                "mysql.no-quorum",
+                "the server does not reach a majority of its replication group",
+            ),
             Self::OutsideGroup => {
-                Verdict::warning("mysql.link-down", "the server is not online in its replication group")
+                without_group("mysql.outside-group", "the server is not online in its replication group")
             }
             Self::Unknown(message) => Verdict::warning("mysql.cluster-unknown", message),
         }

@@ -44,10 +44,12 @@ impl Replication {
             field(&["Replica_SQL_Running", "Slave_SQL_Running"])?,
         ];
         let lag = field(&["Seconds_Behind_Source", "Seconds_Behind_Master"]);
+        let is_linked = threads == ["Yes"; 2];
         Some(Self {
             is_started: threads != ["No"; 2],
-            is_linked: threads == ["Yes"; 2],
-            lag_seconds: lag.and_then(|text| text.parse().ok()),
+            is_linked,
+            // Without a link, 0 means only that the replica has applied what it once received.
+            lag_seconds: lag.and_then(|text| text.parse().ok()).filter(|&lag| is_linked || lag > 0),
         })
     }
 }

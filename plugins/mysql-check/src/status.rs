@@ -11,7 +11,7 @@ use muster_sdk::health_check::*;
 /// Works on MySQL 5.7, MySQL 8 and MariaDB: an unknown variable yields no row instead of an error.
 pub(crate) const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
      ('read_only', 'super_read_only', 'innodb_read_only', 'version', \
-     'wsrep_on', 'wsrep_provider', 'wsrep_reject_queries', 'group_replication_group_name')";
+     'wsrep_on', 'wsrep_provider', 'wsrep_reject_queries', 'pxc_maint_mode', 'group_replication_group_name')";
 
 const READ_ONLY_VARIABLES: [&str; 3] = ["innodb_read_only", "read_only", "super_read_only"];
 
@@ -44,7 +44,12 @@ impl Status {
     pub(crate) fn verdict(self, options: &CheckOptions<'_>) -> Verdict {
         let by_role = self.role_verdict(options);
         let is_read_only = self.read_only.as_ref().is_some_and(|names| !names.is_empty());
-        let verdict = match self.cluster.map(|problem| problem.verdict(is_read_only)) {
+        // An ordinary replica may have the settings of a group that it has left, or is yet to join.
+        let is_listed_as_replica = options.mode == VerdictMode::Any
+            && options.writable_replica != WritableReplica::Primary
+            && self.is_replicating();
+        let verdict = match self.cluster.map(|problem| problem.verdict(is_read_only || is_listed_as_replica))
+        {
             // The failure has no role: the rest of the cluster may have replaced this primary.
             Some(failure) if failure.outcome == Outcome::Failed => failure,
             Some(warning) if by_role.outcome == Outcome::Passed => {
@@ -58,8 +63,11 @@ impl Status {
         }
     }
 
+    fn is_replicating(&self) -> bool {
+        self.replication.is_some_and(|state| state.is_started)
+    }
+
     fn role_verdict(&self, options: &CheckOptions<'_>) -> Verdict {
-        let is_replicating = self.replication.is_some_and(|state| state.is_started);
         match self.read_only.as_deref() {
             None => Verdict::inconclusive(
                 "mysql.role-unknown",
@@ -68,7 +76,7 @@ impl Status {
             Some([]) if options.writable_replica == WritableReplica::Primary => {
                 Verdict::passed().fact("role", "primary")
             }
-            Some([]) if is_replicating => self.replica_verdict(options, None),
+            Some([]) if self.is_replicating() => self.replica_verdict(options, None),
             // A promotion often leaves the channel behind, but so does stopping a writable replica.
             Some([]) if self.replication.is_some() => Verdict::warning(
                 "mysql.replication-stopped",

@@ -11,13 +11,15 @@ const ROLE_QUERY: &str = "SELECT pg_is_in_recovery(), to_regproc('aurora_version
 /// Returns whether the server is still a replica, whether it streams from a primary, and its lag in seconds.
 ///
 /// A streaming replica that has replayed all it received has no lag, however old the last transaction is.
+/// A receiver alone proves nothing: on a replica that cannot follow its primary's timeline, it stays
+/// connected, and waits. Its status is `NULL` for an account without `pg_read_all_stats`.
 const REPLICATION_QUERY: &str = "\
     SELECT pg_is_in_recovery(), streaming, CASE \
-      WHEN streaming AND pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0 \
+      WHEN streaming IS NOT FALSE AND pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0 \
       ELSE greatest(0, floor(extract(epoch FROM \
         now() - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())))) \
     END::bigint \
-    FROM (SELECT EXISTS (SELECT FROM pg_stat_wal_receiver) AS streaming) s";
+    FROM (SELECT count(*) > 0 AND bool_or(status = 'streaming') AS streaming FROM pg_stat_wal_receiver) s";
 
 /// Returns whether transactions are read-only, other than by a setting of the check's own account; and
 /// whether commits wait for a replica while none is connected. Only a privileged account could tell which
@@ -42,8 +44,17 @@ pub(crate) enum Status {
 /// The state of a replica.
 #[derive(Clone, Copy)]
 pub(crate) struct Replication {
-    is_streaming: bool,
-    lag_seconds: u64,
+    link: Link,
+    lag_seconds: Option<u64>,
+}
+
+/// The state of a replica's WAL receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Link {
+    Streaming,
+    /// The account may not see whether it streams.
+    Connected,
+    Down,
 }
 
 impl Status {
@@ -63,8 +74,15 @@ impl Status {
             return Ok(Self::Replica(None));
         };
         let [replica, streaming, lag] = &row[..] else { return Err(UNEXPECTED_ROW) };
-        let lag_seconds = lag.parse().map_err(|_| UNEXPECTED_ROW)?;
-        let replication = Replication { is_streaming: boolean(streaming)?, lag_seconds };
+        let link = match streaming.as_str() {
+            "" => Link::Connected,
+            known if boolean(known)? => Link::Streaming,
+            _ => Link::Down,
+        };
+        let lag: u64 = lag.parse().map_err(|_| UNEXPECTED_ROW)?;
+        // Only a replica that streams can know that it lacks nothing.
+        let lag_seconds = (link == Link::Streaming || lag > 0).then_some(lag);
+        let replication = Replication { link, lag_seconds };
         Ok(if boolean(replica)? { Self::Replica(Some(replication)) } else { Self::Primary })
     }
 
@@ -77,20 +95,28 @@ impl Status {
             Self::Replica(None) if max_lag.is_some() => {
                 Verdict::warning("postgres.lag-unknown", "max-lag has no effect: the server reports no lag")
             }
-            Self::Replica(Some(state)) if max_lag.is_some_and(|max| state.lag_seconds > max) => {
+            Self::Replica(Some(state))
+                if state.lag_seconds.zip(max_lag).is_some_and(|(lag, max)| lag > max) =>
+            {
                 Verdict::failed("postgres.lag", "the replica lags by more than max-lag")
             }
-            Self::Replica(Some(state)) if !state.is_streaming => {
+            Self::Replica(Some(state)) if state.link == Link::Connected && max_lag.is_some() => {
+                Verdict::warning(
+                    "postgres.lag-unknown",
+                    "the account cannot see whether the replica streams; grant it pg_read_all_stats",
+                )
+            }
+            Self::Replica(Some(state)) if state.link == Link::Down => {
                 Verdict::warning("postgres.link-down", "the replica does not stream from a primary")
             }
             _ => Verdict::passed(),
         };
-        match self {
-            Self::Primary | Self::Replica(None) => verdict.fact("role", role),
-            Self::Replica(Some(Replication { is_streaming, lag_seconds })) => verdict
-                .fact("role", role)
-                .fact("link", if is_streaming { "up" } else { "down" })
-                .fact("lag-seconds", lag_seconds.to_string()),
+        let verdict = verdict.fact("role", role);
+        let Self::Replica(Some(Replication { link, lag_seconds })) = self else { return verdict };
+        let verdict = verdict.fact("link", if link == Link::Down { "down" } else { "up" });
+        match lag_seconds {
+            Some(lag) => verdict.fact("lag-seconds", lag.to_string()),
+            None => verdict,
         }
     }
 }

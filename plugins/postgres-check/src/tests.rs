@@ -45,12 +45,27 @@ fn role_and_lag_determine_the_verdict() {
         (["t", "t", "0"], "primary", Outcome::Failed, "postgres.role"),
         (["t", "t", "11"], "any", Outcome::Failed, "postgres.lag"),
         (["t", "f", "3"], "any", Outcome::Warning, "postgres.link-down"),
+        (["t", "", "0"], "any", Outcome::Warning, "postgres.lag-unknown"),
+        (["t", "", "11"], "any", Outcome::Failed, "postgres.lag"),
     ] {
         let net = server([logged_in(), status(columns)].concat());
         let verdict = check(&[("role", role), ("max-lag", "10")], &net);
         assert_eq!((verdict.outcome, verdict.code.as_str()), (outcome, code), "{columns:?} {role}");
         assert_eq!(verdict.facts[0].1, if columns[0] == "t" { "replica" } else { "primary" });
         assert_eq!(net.kept_with().as_deref(), Some(session::TERMINATE));
+    }
+}
+
+#[test]
+fn only_a_streaming_replica_has_a_lag_of_zero() {
+    for (streaming, outcome, facts) in [
+        ("t", Outcome::Passed, "replica up 0"),
+        ("", Outcome::Passed, "replica up"),
+        ("f", Outcome::Warning, "replica down"),
+    ] {
+        let verdict = check(&[], &server([logged_in(), status(["t", streaming, "0"])].concat()));
+        let values: Vec<_> = verdict.facts.iter().map(|(_, value)| value.as_str()).collect();
+        assert_eq!((verdict.outcome, &*values.join(" ")), (outcome, facts));
     }
 }
 

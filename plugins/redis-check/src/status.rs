@@ -81,6 +81,10 @@ fn link_problem(client: &mut Client<impl Connection>, replication: &Info) -> Res
 /// Finds out whether a primary refuses writes, without sending one. That is only a warning: it still serves
 /// reads, and no other server can take the writes.
 fn write_problem(client: &mut Client<impl Connection>, replication: &Info) -> Result<Option<Verdict>, Error> {
+    if replication.field("master_failover_state") == Some("waiting-for-sync") {
+        let message = "writes wait: FAILOVER needs a replica to catch up; FAILOVER ABORT ends it";
+        return Ok(Some(Verdict::warning("redis.failover", message)));
+    }
     // The field exists only if at least one replica is required.
     let lacks_replicas = match replication.number("min_slaves_good_slaves") {
         None => false,

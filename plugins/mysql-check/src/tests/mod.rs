@@ -1,5 +1,6 @@
 //! Tests against scripted servers.
 
+mod clusters;
 mod replicas;
 mod server;
 

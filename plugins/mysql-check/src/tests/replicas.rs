@@ -2,9 +2,9 @@
 
 use super::*;
 
-const COLUMNS: [&str; 4] =
+pub(super) const COLUMNS: [&str; 4] =
     ["Replica_IO_Running", "Replica_SQL_Running", "Seconds_Behind_Source", "Channel_Name"];
-const RUNNING: [&str; 4] = ["Yes", "Yes", "7", ""];
+pub(super) const RUNNING: [&str; 4] = ["Yes", "Yes", "7", ""];
 const CONNECTING: [&str; 4] = ["Connecting", "Yes", "NULL", ""];
 const STOPPED: [&str; 4] = ["No", "No", "NULL", ""];
 const ANY: (&str, &str) = ("mode", "any");
@@ -38,7 +38,7 @@ fn replica_reports_its_link_and_lag() {
     assert_eq!(summary(&[], "ON", &[RUNNING]), "Failed mysql.read-only replica up 7");
     assert_eq!(summary(&max_7, "ON", &[RUNNING]), "Passed replica up 7");
     assert_eq!(summary(&max_6, "ON", &[RUNNING]), "Failed mysql.lag replica up 7");
-    for channel in [CONNECTING, STOPPED, ["Yes", "No", "NULL", ""]] {
+    for channel in [CONNECTING, STOPPED, ["Yes", "No", "NULL", ""], ["Connecting", "Yes", "0", ""]] {
         assert_eq!(summary(&[ANY], "ON", &[channel]), "Warning mysql.link-down replica down");
         assert_eq!(summary(&max_7, "ON", &[channel]), "Failed mysql.lag replica down");
     }
