@@ -2,7 +2,6 @@
 include mysql
 
 member() {
-    create "$1"
     database "$1" "$2" --plugin-load-add=group_replication.so --report-host=127.0.0.1 --gtid-mode=ON --enforce-gtid-consistency \
         --group-replication-group-name=aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa --group-replication-start-on-boot=OFF \
         --group-replication-ssl-mode=DISABLED \
@@ -15,6 +14,8 @@ join_group() {
 }
 # form_group PRIMARY SECONDARY
 form_group() {
+    create server
+    create peer
     member server 3306
     member peer 3307
     populate "$1"
@@ -25,7 +26,15 @@ form_group() {
 }
 start() { form_group server peer; }
 
+can_write_to_the_group() {
+    local id
+    id=$(application 'INSERT INTO shop.orders VALUES (); SELECT LAST_INSERT_ID()')
+    prints "^$id$" sql "SET group_replication_consistency = 'BEFORE'; SELECT id FROM shop.orders WHERE id = $id" peer
+}
+
 enter_without_a_quorum() { freeze peer; }
 leave_without_a_quorum() { thaw peer; }
 enter_outside_the_group() { sql 'STOP GROUP_REPLICATION'; }
-leave_outside_the_group() { join_group server; }
+leave_outside_the_group() { join_group server; sql "SELECT group_replication_set_as_primary('$(sql 'SELECT @@server_uuid')')"; }
+enter_restarted() { sql SHUTDOWN; await test ! -e "/proc/$(<server.pid)"; member server 3306; }
+enter_old_primary_back_outside_the_group() { enter_restarted; }

@@ -10,6 +10,8 @@ can_read_new_data() {
     prints "^$id$" application "SET group_replication_consistency = 'BEFORE'; SELECT id FROM shop.orders WHERE id = $id"
 }
 
+leave_outside_the_group() { join_group server; }
+leave_restarted() { join_group server; }
 recover_as() { sql "CHANGE REPLICATION SOURCE TO SOURCE_USER = '$1' FOR CHANNEL 'group_replication_recovery'"; }
 enter_recovering() {
     enter_outside_the_group

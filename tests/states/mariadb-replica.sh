@@ -11,13 +11,6 @@ start() {
     await sql "CHANGE MASTER TO master_host = '127.0.0.1', master_port = 3307, master_user = 'root'; START SLAVE"
 }
 
-can_read_new_data() {
-    local id
-    id=$(sql 'INSERT INTO shop.orders VALUES (); SELECT LAST_INSERT_ID()' primary)
-    sleep 1
-    prints "^$id$" application "SELECT id FROM shop.orders WHERE id = $id"
-}
-
 enter_broken_replication() { for name in server primary; do sql 'INSERT INTO shop.orders VALUES (1000)' $name; done; }
 leave_broken_replication() { sql 'DELETE FROM shop.orders WHERE id = 1000; START SLAVE'; }
 enter_lagging() { sql 'STOP SLAVE; CHANGE MASTER TO master_delay = 3600; START SLAVE'; }

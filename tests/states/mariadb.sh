@@ -14,6 +14,8 @@ database() {
 serve() { database server 3306 "$@"; }
 cli() { client mariadb --no-defaults "$@"; }
 sql() { PATIENCE=3600 cli --user=root --socket="${2:-server}.sock" -Ne "$1"; }
+# run_recipe SERVER NAME...
+run_recipe() { recipe "${@:2}" | cli --user=root --socket="$1.sock"; }
 # The check's account, probe, has no privileges.
 populate() {
     await sql 'SELECT 1' "$1"
@@ -25,6 +27,13 @@ start() { create server; serve; populate server; }
 application() { cli --host=127.0.0.2 --port=3306 --user=app --password="$PASSWORD" -Ne "$@"; }
 can_write() { application 'INSERT INTO shop.orders VALUES ()'; }
 can_read() { application 'SELECT COUNT(*) FROM shop.orders'; }
+can_read_new_data() {
+    # Diverged servers generate the same IDs.
+    local id=${EPOCHREALTIME/[.,]/}
+    sql "INSERT INTO shop.orders VALUES ($id)" primary
+    sleep 1
+    prints "^$id$" application "SELECT id FROM shop.orders WHERE id = $id"
+}
 can_verify_tls() { application 'SELECT 1' --host=127.0.0.1 --ssl-ca=ca.pem --ssl-verify-server-cert; }
 
 set_password() { sql "ALTER USER probe IDENTIFIED BY '$1'"; }

@@ -1,13 +1,7 @@
 # shellcheck shell=bash
 include mariadb
-PATH=$TARGET/tools/mysqld/bin:$PATH
+include mysql-programs
 
-create() { mysqld --no-defaults --initialize-insecure --datadir="$PWD/$1" --innodb-redo-log-capacity=8M; }
-database() {
-    launch "$1" mysqld --no-defaults --datadir="$PWD/$1" --socket="$PWD/$1.sock" --port="$2" --server-id="$2" --mysqlx=OFF \
-        --innodb-redo-log-capacity=8M --connect-timeout=600 --ssl-cert="$PWD/server.pem" --ssl-key="$PWD/server.pem" "${@:3}"
-}
-cli() { client mysql --no-defaults "$@"; }
 can_verify_tls() { application 'SELECT 1' --ssl-ca=ca.pem --ssl-mode=VERIFY_CA; }
 
 reload_certificate() { restart; await can_read; }

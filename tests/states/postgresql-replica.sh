@@ -1,13 +1,15 @@
 # shellcheck shell=bash
 include postgresql
 
-start() {
-    create primary
+serve() { database server 5432 --wal-retrieve-retry-interval=500ms; }
+start_pair() {
     database primary 5433
     populate 5433
-    pg_basebackup -U postgres -p 5433 -D server --write-recovery-conf --checkpoint=fast --no-sync
-    serve --wal-retrieve-retry-interval=500ms
+    sql "GRANT pg_read_all_stats TO probe; CREATE ROLE unprivileged LOGIN PASSWORD '$PASSWORD'" 5433
+    clone server 5433
+    serve
 }
+start() { create primary; start_pair; }
 
 can_read_new_data() {
     local id

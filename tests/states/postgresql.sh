@@ -18,7 +18,9 @@ serve() { database server 5432 "$@"; }
 # A new server refuses to start while a process of the old one is left.
 restart() { pg_ctl stop -D server -m immediate; crash server; serve "$@"; }
 sql() { psql -XqAt -U postgres -p "${2:-5432}" -c "$1"; }
-configure() { sql "ALTER SYSTEM SET $1"; sql 'SELECT pg_reload_conf()'; }
+configure() { sql "ALTER SYSTEM SET $1" "${2:-}"; sql 'SELECT pg_reload_conf()' "${2:-}"; }
+# clone NAME PORT: creates a replica of the server on that port.
+clone() { rm -rf "$1"; pg_basebackup -U postgres -p "$2" -D "$1" --write-recovery-conf --checkpoint=fast --no-sync; }
 populate() {
     await sql "CREATE ROLE probe LOGIN PASSWORD '$PASSWORD';
         CREATE ROLE reader LOGIN PASSWORD '$PASSWORD'; ALTER ROLE reader SET default_transaction_read_only = on;

@@ -9,6 +9,7 @@ mod fixture;
 mod kubernetes;
 mod ldap;
 mod nginx;
+mod own_trouble;
 mod pgbouncer;
 mod postgres;
 mod prometheus;

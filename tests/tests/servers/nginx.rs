@@ -18,7 +18,7 @@ use tempfile::TempDir;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts nginx as one process with these `server` blocks, and waits until it listens on `port`.
-fn nginx(port: u16, servers: &str) -> (Process, TempDir) {
+pub(crate) fn nginx(port: u16, servers: &str) -> (Process, TempDir) {
     let dir = TempDir::with_prefix("muster-nginx-").expect("a temporary directory");
     let paths =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path tmp;"));

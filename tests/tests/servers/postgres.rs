@@ -91,7 +91,7 @@ fn smart_shutdown_is_noticed_while_another_session_delays_it() {
 const IMITATE_AURORA: &str = "
     set allow_system_table_mods = on;
     create function aurora_version() returns text return '15.4.0';
-    create function unsupported() returns setof int language plpgsql as
+    create function unsupported() returns table (status text) language plpgsql as
         'begin raise feature_not_supported using message = ''currently not supported in Aurora''; end';
     drop view pg_stat_wal_receiver;
     create view pg_catalog.pg_stat_wal_receiver as select * from unsupported();

@@ -2,7 +2,7 @@
 
 use crate::fixture::{PROBE_PASSWORD, tls_files};
 use muster_tests::eventually;
-use muster_tests::process::{Process, build_dir};
+use muster_tests::process::{Process, build_dir, run};
 use muster_tests::tls::{issue, issue_expiring};
 use std::fs;
 use std::io::Write;
@@ -12,6 +12,8 @@ use tempfile::TempDir;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(300);
 const LINES_ON_FAILURE: usize = 15;
+/// The directory with a file system that is small enough to fill.
+const SMALL_DISK: &str = "disk";
 
 /// A shell with a process namespace of its own, so that all servers end with it, even frozen ones.
 pub(super) struct Control {
@@ -31,6 +33,9 @@ impl Control {
             fs::write(directory.path().join(name), certificate.pem() + &key.serialize_pem())
                 .expect("written");
         }
+        let disk = directory.path().join(SMALL_DISK);
+        fs::create_dir(&disk).expect("created");
+        run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=128m", "tmpfs"]).arg(disk), CALL_TIMEOUT);
         let mut command = Command::new("unshare");
         command
             // Several servers refuse to run as root.
@@ -67,6 +72,8 @@ impl Control {
 
 impl Drop for Control {
     fn drop(&mut self) {
+        // A mount point cannot be removed with the directory.
+        run(Command::new("umount").arg("--lazy").arg(self.directory.path().join(SMALL_DISK)), CALL_TIMEOUT);
         if !std::thread::panicking() {
             return;
         }

@@ -39,8 +39,10 @@ macro_rules! servers {
 }
 
 servers! {
-    mariadb mariadb_replica galera mysql group_replication_primary group_replication_secondary
-    postgresql postgresql_replica redis redis_replica redis_cluster nginx grpc unbound
+    mariadb mariadb_replica mariadb_failover mariadb_writes mariadb_heartbeat galera
+    mysql mysql_heartbeat group_replication_primary group_replication_secondary
+    postgresql postgresql_replica postgresql_failover postgresql_writes postgresql_heartbeat pgbouncer
+    redis redis_replica redis_failover redis_cluster nginx grpc unbound
     zookeeper etcd memcached mongodb spring_boot mcp smtp
     patroni rabbitmq kafka rocketmq elasticsearch dubbo php_fpm
 }
