@@ -88,6 +88,7 @@ impl Naming {
         self.inherited.remove(&(service.clone(), id.clone()));
         let overlay = if let Some(Row::Overlay(overlay)) = row { Some(overlay) } else { None };
         self.checks.follow_overlay(now, self.registry.view(service), &id, overlay.as_ref());
+        self.registry.note_overlay_change(service, &id);
         match overlay {
             Some(overlay) => {
                 self.rearm_heartbeat_timer(&overlay, service, &id);
@@ -102,7 +103,6 @@ impl Naming {
                 }
             }
         }
-        self.registry.invalidate_draft(service);
         if self.registry.services.contains_key(service) {
             self.mark_changed(now, service);
         } else {

@@ -6,7 +6,7 @@
 use super::instances::InstanceList;
 use crate::facts;
 use crate::instance::{Instance, Overlay};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A service's overlays, by [`Instance::metadata_id`].
@@ -54,6 +54,27 @@ impl ListDraft {
         self.contested
             .as_ref()
             .is_some_and(|all| instances.iter().any(|one| all.get(one.sort_key()).is_some()))
+    }
+
+    /// Lists the instances `ids` with their current overlays. Returns `false` unless exactly one client
+    /// publishes each; the draft must then be rebuilt.
+    pub(super) fn apply_overlays<'a>(
+        &mut self,
+        ids: &[String],
+        mut published: impl Iterator<Item = &'a Arc<Instance>>,
+        overlays: Option<&Overlays>,
+    ) -> bool {
+        let listed: Option<Vec<_>> = ids.iter().map(|id| self.instances.get_by_id(id).cloned()).collect();
+        let Some(listed) = listed.filter(|listed| !self.is_contested(listed)) else { return false };
+        let mut keys: BTreeSet<_> = listed.iter().map(|instance| instance.sort_key()).collect();
+        while !keys.is_empty() {
+            let Some(instance) = published.find(|&one| keys.remove(&one.sort_key())) else { return false };
+            let new = with_overlay(overlays, instance);
+            self.dependents += usize::from(is_dependent(&new));
+            let old = self.instances.put(instance.sort_key(), Some(new));
+            self.dependents -= usize::from(old.as_deref().is_some_and(is_dependent));
+        }
+        true
     }
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
@@ -113,6 +134,19 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn changed_overlay_needs_a_rebuild_only_for_a_contested_or_absent_instance() {
+        let all = [(1, 0), (1, 1), (2, 0)].map(at);
+        let id = |port| [at((port, 0)).metadata_id()];
+        let mut draft = ListDraft::build(all.iter(), None);
+        for overlays in [Some(&disabling(2)), None] {
+            assert!(draft.apply_overlays(&id(2), all.iter(), overlays));
+            assert_eq!(draft.instances, ListDraft::build(all.iter(), overlays).instances);
+        }
+        assert!(!draft.apply_overlays(&id(1), all.iter(), None));
+        assert!(!draft.apply_overlays(&id(3), all.iter(), None));
     }
 
     #[test]

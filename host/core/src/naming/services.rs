@@ -55,6 +55,7 @@ impl Naming {
         }
         self.registry.empty.remove(service);
         self.registry.overlay_presence.remove(service);
+        self.registry.changed_overlays.remove(service);
         self.checks.forget_service(service);
         if self.registry.last_known.contains_service(service) {
             self.dirty.insert(service.clone()); // Its last-known instances are still listed.

@@ -95,8 +95,12 @@ pub(super) fn run<R: Rows>(
 }
 
 fn split_entry(entry: &AuditEntry) -> Vec<AuditEntry> {
-    let single_entry =
-        |change: &ResourceChange| AuditEntry { changes: vec![change.clone()], ..entry.clone() };
+    let single_entry = |change: &ResourceChange| AuditEntry {
+        changes: vec![change.clone()],
+        actor: entry.actor.clone(),
+        note: entry.note.clone(),
+        ..*entry
+    };
     entry.changes.iter().map(single_entry).collect()
 }
 

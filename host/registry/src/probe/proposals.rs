@@ -9,16 +9,19 @@ use muster_core::persist::Command;
 use muster_core::persist::outcome::DeleteOutcome;
 use muster_raft::AuditContext;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep_until};
 
-/// Maximum number of durable writes in flight.
+/// Maximum total [`weight`] of the durable writes in flight.
 /// Clients' writes wait behind these, while the proposals that wait here can be merged.
-const MAX_CONCURRENT_WRITES: usize = 16;
+const MAX_WEIGHT_IN_FLIGHT: usize = 16 * MAX_MERGED_TRANSITIONS;
+/// The weight of the smallest write, which limits their number to 128.
+const MIN_WEIGHT: usize = 4;
 /// Minimum time between two batches. In an outage, thousands of transitions would otherwise be a write each.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
-const MAX_BATCH_PROPOSALS: usize = 4_096;
+const MAX_BATCH_PROPOSALS: usize = 16_384;
 /// A write, and so its audit entry, takes no further transitions once it has this many.
 const MAX_MERGED_TRANSITIONS: usize = 32;
 /// Maximum number of check records in one write, which has no audit entry.
@@ -32,12 +35,28 @@ pub fn start_proposals(tasks: &Tasks, naming: NamingHandle, clock: Clock, queue:
         let is_open = queue.recv_many(&mut batch, MAX_BATCH_PROPOSALS).await > 0;
         is_open.then(|| (stream::iter(merge(batch)), (queue, Instant::now() + BATCH_INTERVAL)))
     });
-    let write = move |proposal| commit(naming.clone(), clock.clone(), proposal);
-    let writes = batches.flatten().for_each_concurrent(MAX_CONCURRENT_WRITES, write).boxed();
+    let capacity = Arc::new(Semaphore::new(MAX_WEIGHT_IN_FLIGHT));
+    let admitted = batches.flatten().then(move |proposal: Proposal| {
+        capacity.clone().acquire_many_owned(weight(&proposal.command)).map(|permit| (proposal, permit))
+    });
+    let writes = admitted.for_each_concurrent(None, move |(proposal, permit)| {
+        commit(naming.clone(), clock.clone(), proposal).map(|()| drop(permit))
+    });
+    let writes = writes.boxed();
     tasks.spawn("proposals", |stop| async move {
         stop.run_until_cancelled(writes).await;
         Ok(())
     });
+}
+
+/// Returns the cost of a write, in transitions. A provider that fails causes a small write in each of its
+/// services, and many of those must share an fsync.
+fn weight(command: &Command) -> u32 {
+    let rows = match command {
+        Command::BatchMetadata { metadata_ids, .. } => metadata_ids.len(),
+        _ => MAX_MERGED_TRANSITIONS,
+    };
+    u32::try_from(rows.clamp(MIN_WEIGHT, MAX_MERGED_TRANSITIONS)).unwrap_or(1)
 }
 
 async fn commit(naming: NamingHandle, clock: Clock, Proposal { command, transitions }: Proposal) {
@@ -78,7 +97,7 @@ fn merge(batch: Vec<Proposal>) -> Vec<Proposal> {
             merged.push(proposal);
         }
     }
-    // They come last, because a failure is more urgent, and facts must precede the pass that lists a newcomer.
+    // They come last: a failure is more urgent, and facts must precede the pass that lists a newcomer.
     let records = updates.chunks(MAX_MERGED_UPDATES).map(|part| Command::RecordChecks(part.to_vec()));
     merged.extend(records.map(|command| Proposal { command, transitions: Vec::new() }));
     merged

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Capacity of the proposal queue. Further proposals are dropped, and the naming state retries them.
-const MAX_QUEUED_PROPOSALS: usize = 16_384;
+const MAX_QUEUED_PROPOSALS: usize = 65_536;
 
 pub(super) struct RegistryInputs {
     pub(super) rows: InitialRows,

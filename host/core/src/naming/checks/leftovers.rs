@@ -112,7 +112,14 @@ impl HealthChecks {
         let mut coverage = BTreeMap::new();
         let mut has_any = false;
         let with_results = service.overlays.into_iter().flatten().filter(|(_, overlay)| has_results(overlay));
-        for instance in with_results.filter_map(|(id, _)| instance_with_id(id)) {
+        // An outage leaves many results in a service cluster whose check covers all instances.
+        let mut covered_cluster = None;
+        for (id, _) in with_results {
+            let cluster = id.rsplit(':').next();
+            if cluster == covered_cluster {
+                continue;
+            }
+            let Some(instance) = instance_with_id(id) else { continue };
             let checks = coverage
                 .entry(instance.cluster.clone())
                 .or_insert_with(|| self.candidates(service, &instance.cluster));
@@ -121,6 +128,7 @@ impl HealthChecks {
             };
             // `instance` has no metadata, so a check that selects it selects all.
             if checks.first().is_some_and(|check| check.selects(&instance) && probes(check, has_batch)) {
+                covered_cluster = cluster;
                 continue;
             }
             let known = publishers.get(&instance.sort_key());

@@ -1,5 +1,6 @@
 //! Publications and subscriptions, indexed by service and by client.
 
+mod overlays;
 mod records;
 
 use super::client_map::{ClientMap, shrink};
@@ -315,6 +316,8 @@ pub(super) struct Registry {
     pub overlays: ServiceMap<Overlays>,
     /// The overlays whose instance was added (`true`) or removed since the service's last snapshot.
     pub overlay_presence: ServiceMap<BTreeMap<String, bool>>,
+    /// The overlays that have changed since the service's last snapshot.
+    pub changed_overlays: ServiceMap<Vec<String>>,
     /// Services without publishers, and since when.
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
@@ -389,7 +392,7 @@ impl Registry {
         interned.unwrap_or(key).clone()
     }
 
-    /// Forces a rebuild of the service's list, after its overlays or last-known instances changed.
+    /// Forces a rebuild of the service's list, after its last-known instances changed.
     pub(super) fn invalidate_draft(&mut self, key: &ServiceKey) {
         if let Some(service) = self.services.get_mut(key) {
             service.draft = None;
