@@ -2,13 +2,13 @@
 
 use crate::naming::{NamingHandle, OpinionRequest};
 use crate::probe::busy_gate::BusyGate;
-use crate::probe::{ProbeContext, ProbeRunner, pacing};
+use crate::probe::{OVERLOADED, ProbeContext, ProbeRunner, pacing};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::health::is_failure_certain;
-use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, ProbeLimits, ProbeReport};
+use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, Naming, ProbeLimits, ProbeReport};
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
@@ -38,6 +38,22 @@ pub struct SecondOpinionRequest {
     /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
+    /// Whether the sender can read [`SecondOpinion::Shareable`], which 0.6.0 cannot.
+    #[serde(default)]
+    accepts_shareable: bool,
+}
+
+/// The response to a [`SecondOpinionRequest`].
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum SecondOpinion {
+    /// It holds only for the instance in the request.
+    Single(Outcome),
+    /// See [`ProbeReport::is_shareable`].
+    Shareable {
+        /// The outcome of the probe.
+        outcome: Outcome,
+    },
 }
 
 /// Starts the executor that requests second opinions. The naming state limits their number.
@@ -64,19 +80,30 @@ async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: O
     let time_limit = 2 * Duration::from_millis(job.timeout.0) + QUEUE_ALLOWANCE + NETWORK_ALLOWANCE;
     let id = job.id;
     let checker = CheckerSettings::clone(&job.checker);
-    let probe = SecondOpinionRequest { target: job.target, checker, timeout: job.timeout, state: job.state };
+    let probe = SecondOpinionRequest {
+        target: job.target,
+        checker,
+        timeout: job.timeout,
+        state: job.state,
+        accepts_shareable: true,
+    };
     let mut responses: FuturesUnordered<_> = members
         .into_iter()
-        .map(|member| links.request::<Outcome>(member, SECOND_OPINION, &probe, time_limit))
+        .map(|member| links.request::<SecondOpinion>(member, SECOND_OPINION, &probe, time_limit))
         .collect();
     let mut outcomes = Vec::new();
+    let mut is_shareable = true;
     // A member that has failed together with the target must not delay the decision.
     while !is_failure_certain(&outcomes, responses.len())
         && let Some(response) = responses.next().await
     {
-        outcomes.extend(response);
+        let Ok(opinion) = response else { continue };
+        is_shareable &= matches!(opinion, SecondOpinion::Shareable { .. });
+        let (SecondOpinion::Single(outcome) | SecondOpinion::Shareable { outcome }) = opinion;
+        outcomes.push(outcome);
     }
-    if naming.deliver(move |naming, now| naming.receive_opinions(now, id, &outcomes)).await.is_err() {
+    let receive = if is_shareable { Naming::receive_shared_opinions } else { Naming::receive_opinions };
+    if naming.deliver(move |naming, now| receive(naming, now, id, &outcomes)).await.is_err() {
         tracing::debug!("failed to deliver second opinions to the naming loop");
     }
 }
@@ -116,22 +143,29 @@ impl SecondOpinionProber {
 
     /// Gives a second opinion, or `None` if this node is too busy or still compiling the check.
     /// An inconclusive one would leave the decision to the member that asks.
-    pub async fn probe(&self, request: SecondOpinionRequest) -> Option<Outcome> {
+    pub async fn probe(&self, request: SecondOpinionRequest) -> Option<SecondOpinion> {
         if request.state.len() > MAX_SAVED_STATE_BYTES {
             return None;
         }
         let _accepted = self.0.accepted.try_acquire().ok()?;
         let prober = self.0.clone();
+        let accepts_shareable = request.accepts_shareable;
         // Like every probe, it runs on the guest threads.
         let task = self.0.plugins.guest_runtime().spawn(async move { prober.run(request).await });
-        let ProbeReport { verdict, .. } = task.await.ok()??;
-        (verdict.code != "plugin.overloaded").then_some(verdict.outcome)
+        let ProbeReport { verdict, is_shareable, .. } = task.await.ok()??;
+        let outcome = verdict.outcome;
+        let opinion = if is_shareable && accepts_shareable {
+            SecondOpinion::Shareable { outcome }
+        } else {
+            SecondOpinion::Single(outcome)
+        };
+        (verdict.code != OVERLOADED).then_some(opinion)
     }
 }
 
 impl ProberState {
     async fn run(&self, request: SecondOpinionRequest) -> Option<ProbeReport> {
-        let SecondOpinionRequest { target, checker, timeout, state } = request;
+        let SecondOpinionRequest { target, checker, timeout, state, .. } = request;
         let service = ServiceKey::new(&target.namespace, &target.group, &target.service);
         // The fair queue comes first, so that the waiting requests of one service hold nothing.
         let permits = async { Some((self.busy.acquire(service).await, self.running.acquire().await.ok()?)) };
@@ -140,5 +174,20 @@ impl ProberState {
         let checker = Arc::new(checker);
         let report = self.runner.lock().probe(target, checker.clone(), timeout, state);
         Some(pacing::run(&self.plugins, &checker.kind, Box::pin(report), async move { drop(busy) }).await)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn single_opinion_has_the_format_of_the_previous_release() {
+        let outcome = Outcome::Failed;
+        assert_eq!(json!(SecondOpinion::Single(outcome)), json!(outcome));
+        for opinion in [SecondOpinion::Single(outcome), SecondOpinion::Shareable { outcome }] {
+            assert_eq!(from_value::<SecondOpinion>(json!(opinion)).unwrap(), opinion);
+        }
     }
 }

@@ -271,7 +271,7 @@ impl DifferenceList {
     }
 
     fn instances(&mut self, old: &InstancePolicy, new: &InstancePolicy) {
-        let InstancePolicy { mode, calls, idle, pure } = new;
+        let InstancePolicy { mode, calls, idle, pure, address_only } = new;
         match (old.mode, mode) {
             (InstanceMode::Fresh, InstanceMode::Reuse) => {
                 self.add(CapabilityChange::More, "instances.mode = \"reuse\": state persists across calls");
@@ -284,6 +284,9 @@ impl DifferenceList {
         self.limit("instances.idle", &old.idle, idle, usize::to_string);
         if old.calls != *calls {
             self.add(CapabilityChange::Other, format!("instances.calls = {calls}, was {}", old.calls));
+        }
+        if old.address_only != *address_only {
+            self.add(CapabilityChange::Other, format!("instances.address-only = {address_only}"));
         }
         if old.pure != *pure {
             self.add(CapabilityChange::Other, format!("instances.pure = {pure}"));

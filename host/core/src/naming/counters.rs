@@ -41,6 +41,8 @@ pub struct NamingCounters {
     pub unchecked: Vec<(ServiceKey, usize)>,
     /// Some of those targets, with the cause. Their times are those of the naming state, not dates.
     pub unchecked_instances: LastingFailures,
+    /// Results that instances got from the probe of another instance.
+    pub checks_shared: u64,
     /// Probes skipped because the previous one was still running.
     pub checks_overlapped: u64,
     /// Services whose push waits for the push delay or for a retry.

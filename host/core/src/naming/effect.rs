@@ -60,6 +60,8 @@ pub struct ProbedTargets {
 pub struct ProbeJob {
     /// Returned with the result.
     pub id: TargetId,
+    /// The other targets that get the result, if it is shareable.
+    pub followers: Vec<TargetId>,
     /// The instance to probe.
     pub target: Arc<Target>,
     /// The checker and its settings.

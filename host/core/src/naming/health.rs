@@ -27,7 +27,12 @@ impl Naming {
 
     /// Handles the second opinions of the members that responded. Call it once for each request.
     pub fn receive_opinions(&mut self, now: Millis, id: TargetId, outcomes: &[Outcome]) {
-        self.checks.receive_opinions(now, &self.registry, id, outcomes);
+        self.checks.receive_opinions(now, &self.registry, id, outcomes, false);
+    }
+
+    /// Like [`Self::receive_opinions`], if all of them are [shareable](ProbeReport::is_shareable).
+    pub fn receive_shared_opinions(&mut self, now: Millis, id: TargetId, outcomes: &[Outcome]) {
+        self.checks.receive_opinions(now, &self.registry, id, outcomes, true);
     }
 
     /// Applies new rules and named checks to all instances. Their health stays as it is until the next

@@ -144,6 +144,18 @@ impl Evidence {
         self.targets.get(&target).is_none_or(|record| record.pending().is_some())
     }
 
+    /// Returns whether the rollout waits for a comparison on `target`.
+    pub fn awaits(&self, target: u64) -> bool {
+        self.awaited.contains(&target)
+    }
+
+    /// Stops waiting for `targets`, which have shared the calls on another one. They add no evidence.
+    pub fn cover(&mut self, targets: impl IntoIterator<Item = u64>) {
+        for target in targets {
+            self.awaited.remove(&target);
+        }
+    }
+
     /// Records the calls on `target`. `baseline` is `None` if that version was not called.
     /// `describe` is called if their results differ.
     pub fn record(

@@ -34,6 +34,8 @@ use trial::{ObservedProbe, Trial};
 
 /// Maximum number of cached resolved settings. When it is reached, the cache is cleared.
 const MAX_CACHED_SETTINGS: usize = 1_024;
+/// The code of a call that the node was too busy for.
+pub(crate) const OVERLOADED: &str = "plugin.overloaded";
 
 // The naming state keeps whatever a plugin may save.
 const _: () = assert!(muster_wasm::MAX_STATE_BYTES == muster_core::naming::MAX_SAVED_STATE_BYTES);
@@ -259,20 +261,33 @@ enum CheckAttempt {
     /// Not called, because the target has no usable address.
     Unresolved(Verdict, Millis),
     /// The result and duration of the call, and the state for the next probe.
-    Called(Result<Verdict, PluginError>, Duration, Vec<u8>),
+    Called { result: Result<Verdict, PluginError>, elapsed: Duration, state: Vec<u8>, is_shareable: bool },
 }
 
 impl CheckAttempt {
-    fn report(self) -> ProbeReport {
+    /// An unusable address and an overloaded node are the same for all instances. Repeating the probe for
+    /// each would multiply the load.
+    fn is_shareable(&self) -> bool {
         match self {
-            Self::Unresolved(verdict, elapsed) => ProbeReport { verdict, duration: elapsed, state: None },
-            Self::Called(result, elapsed, state) => {
+            Self::Unresolved(..) => true,
+            Self::Called { result: Err(error), .. } => error.code() == OVERLOADED,
+            Self::Called { is_shareable, .. } => *is_shareable,
+        }
+    }
+
+    fn report(self) -> ProbeReport {
+        let is_shareable = self.is_shareable();
+        match self {
+            Self::Unresolved(verdict, elapsed) => {
+                ProbeReport { verdict, duration: elapsed, state: None, is_shareable }
+            }
+            Self::Called { result, elapsed, state, .. } => {
                 let elapsed = Millis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
                 let verdict = result.unwrap_or_else(|error| {
                     tracing::debug!(error = &error as &dyn std::error::Error, "health check call failed");
                     Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())
                 });
-                ProbeReport { verdict, duration: elapsed, state: Some(state) }
+                ProbeReport { verdict, duration: elapsed, state: Some(state), is_shareable }
             }
         }
     }
@@ -299,7 +314,12 @@ impl CheckVersion {
         match self.build_call(target, timeout, state).await {
             Ok(call) => {
                 let run = self.check.check_inline(call).await;
-                CheckAttempt::Called(run.result, run.took, run.state)
+                CheckAttempt::Called {
+                    result: run.result,
+                    elapsed: run.took,
+                    state: run.state,
+                    is_shareable: run.is_shareable,
+                }
             }
             Err(verdict) => CheckAttempt::Unresolved(verdict, timeout),
         }
@@ -311,6 +331,7 @@ fn inconclusive(code: &str, message: String) -> ProbeReport {
         verdict: Verdict::from_host(Outcome::Inconclusive, code, message),
         duration: Millis(0),
         state: None,
+        is_shareable: false,
     }
 }
 

@@ -40,7 +40,11 @@ impl ObservedProbe {
         let probe = Arc::new(self);
         let (sender, receiver) = oneshot::channel();
         let background = AssertUnwindSafe(probe.clone().observe(receiver)).catch_unwind().map(drop);
-        let run = PendingProbe::new(probe.job.id, async move { probe.decide(sender).await.report() });
+        let run = PendingProbe::new(probe.job.id, async move {
+            let mut report = probe.decide(sender).await.report();
+            report.is_shareable &= probe.trial.as_ref().is_none_or(|trial| trial.state.allows_sharing());
+            report
+        });
         PendingProbe { shadow: Some(Box::pin(background)), ..run }
     }
 
@@ -53,7 +57,9 @@ impl ObservedProbe {
     async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<CheckAttempt>)>) -> CheckAttempt {
         let active = self.call(&self.active).await;
         let fallback = match (&self.trial, &active) {
-            (Some(trial), CheckAttempt::Called(Err(error), ..)) if trial.state.needs_fallback(error) => {
+            (Some(trial), CheckAttempt::Called { result: Err(error), .. })
+                if trial.state.needs_fallback(error) =>
+            {
                 Some(self.call(&trial.other).await)
             }
             _ => None,
@@ -83,6 +89,11 @@ impl ObservedProbe {
         let Some(call) = candidate.and_then(|attempt| self.trial_call(attempt)) else {
             return Finding::Other;
         };
+        if let Some(CheckAttempt::Called { result: Ok(_), is_shareable, .. }) = candidate
+            && matches!(baseline, Some(CheckAttempt::Called { is_shareable: true, .. }))
+        {
+            trial.state.record_followers(&self.job, *is_shareable);
+        }
         let describe = || {
             let baseline = comparable_verdict(baseline?)?.ok()?;
             let candidate = comparable_verdict(candidate?)?.ok()?;
@@ -101,7 +112,7 @@ impl ObservedProbe {
     }
 
     fn trial_call<'a>(&self, attempt: &'a CheckAttempt) -> Option<TrialCall<'a>> {
-        let CheckAttempt::Called(_, elapsed, _) = attempt else { return None };
+        let CheckAttempt::Called { elapsed, .. } = attempt else { return None };
         let result =
             comparable_verdict(attempt)?.map(|verdict| CallEffect::of_verdict(&verdict, &self.job.facts));
         Some(TrialCall { result, elapsed: *elapsed })
@@ -137,7 +148,7 @@ impl ObservedProbe {
     async fn record(&self, attempt: &CheckAttempt) -> Option<()> {
         let job = &self.job;
         let check = &self.active.check;
-        let CheckAttempt::Called(result, ..) = attempt else { return None };
+        let CheckAttempt::Called { result, .. } = attempt else { return None };
         let claim =
             check.is_replayable().then(|| self.calls.claim_probe(job, &check.descriptor(), result))??;
         let call = self.active.build_call(&job.target, job.timeout, &job.state).await.ok()?;
@@ -149,7 +160,7 @@ impl ObservedProbe {
 /// Returns the result of a call. The timeout of a third-party endpoint is no malfunction, and is compared as
 /// the inconclusive verdict that it amounts to.
 fn comparable_verdict(attempt: &CheckAttempt) -> Option<Result<Cow<'_, Verdict>, &PluginError>> {
-    let CheckAttempt::Called(result, ..) = attempt else { return None };
+    let CheckAttempt::Called { result, .. } = attempt else { return None };
     Some(match result {
         Err(error @ PluginError::EndpointTimedOut { .. }) => {
             Ok(Cow::Owned(Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())))

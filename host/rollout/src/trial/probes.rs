@@ -4,7 +4,7 @@ use super::VersionTrial;
 use muster_core::naming::ProbeJob;
 use muster_core::rollout::{RolloutLimits, fingerprint};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
@@ -20,6 +20,7 @@ pub(super) struct ProbeSampler {
     probes: AtomicU64,
     shadows: Arc<Semaphore>,
     repetitions: Semaphore,
+    allows_sharing: AtomicBool,
 }
 
 impl ProbeSampler {
@@ -29,6 +30,7 @@ impl ProbeSampler {
             probes: AtomicU64::new(0),
             shadows: Arc::new(Semaphore::new(MAX_SHADOW_CALLS)),
             repetitions: Semaphore::new(MAX_REPEATED_TARGETS),
+            allows_sharing: AtomicBool::new(true),
         }
     }
 
@@ -54,9 +56,28 @@ impl VersionTrial {
         }
         // Sampling alone would prolong the trial of a small service, and could miss a target.
         let is_behind = || self.missing_runs.load(Ordering::Relaxed) > 0;
-        let is_awaited = || self.evidence().needs_comparison(fingerprint(&job.id));
+        let is_awaited = || {
+            let evidence = self.evidence();
+            evidence.needs_comparison(fingerprint(&job.id))
+                || job.followers.iter().any(|id| evidence.awaits(fingerprint(id)))
+        };
         let is_sampled = self.probes.should_sample() || is_behind() || is_awaited();
         (is_sampled && has_capacity()).then(|| self.probes.shadows.clone().try_acquire_owned().ok())?
+    }
+
+    /// Records a comparison in which the baseline's result was shareable. If the candidate's `is_shareable`
+    /// too, that covers the followers of `job`. Otherwise each needs a probe of its own.
+    pub fn record_followers(&self, job: &ProbeJob, is_shareable: bool) {
+        if is_shareable {
+            self.evidence().cover(job.followers.iter().map(fingerprint));
+        } else if !job.followers.is_empty() {
+            self.probes.allows_sharing.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether instances may share the results of the active version during this stage.
+    pub fn allows_sharing(&self) -> bool {
+        self.probes.allows_sharing.load(Ordering::Relaxed)
     }
 
     /// Returns a permit for extra probes of a target, unless enough are running.

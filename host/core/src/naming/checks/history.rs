@@ -2,7 +2,6 @@
 
 use crate::plugin::{Outcome, Verdict};
 use crate::time::Millis;
-use std::collections::VecDeque;
 
 /// Maximum number of streaks per target.
 pub const MAX_STREAKS: usize = 8;
@@ -24,7 +23,7 @@ pub struct VerdictStreak {
 
 /// The most recent streaks, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VerdictHistory(VecDeque<VerdictStreak>);
+pub struct VerdictHistory(Box<[VerdictStreak]>);
 
 impl VerdictHistory {
     /// Returns the streaks, newest first.
@@ -33,7 +32,7 @@ impl VerdictHistory {
     }
 
     pub(super) fn record(&mut self, now: Millis, verdict: &Verdict) {
-        if let Some(last) = self.0.back_mut()
+        if let Some(last) = self.0.last_mut()
             && last.outcome == verdict.outcome
             && *last.code == *verdict.code
         {
@@ -41,16 +40,16 @@ impl VerdictHistory {
             last.until = now;
             return;
         }
-        if self.0.len() >= MAX_STREAKS {
-            self.0.pop_front();
+        // There is no spare capacity, because most targets only ever have one streak.
+        let mut streaks = std::mem::take(&mut self.0).into_vec();
+        if streaks.len() >= MAX_STREAKS {
+            streaks.remove(0);
         }
-        if self.0.is_empty() {
-            // Most targets only ever have one streak; avoid the default capacity of four.
-            self.0.reserve_exact(1);
-        }
+        streaks.reserve_exact(1);
         let outcome = verdict.outcome;
         let code = verdict.code.as_str().into();
-        self.0.push_back(VerdictStreak { outcome, code, count: 1, since: now, until: now });
+        streaks.push(VerdictStreak { outcome, code, count: 1, since: now, until: now });
+        self.0 = streaks.into();
     }
 }
 

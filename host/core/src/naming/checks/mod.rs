@@ -5,7 +5,8 @@
 //! the client registered.
 //!
 //! [`HealthChecks`] reads the registry, in which it sets only the target of a publication.
-//! Everything else leaves it as an effect, such as a probe or a proposal, as a finding, or as a mask of facts.
+//! Everything else leaves it as an effect, such as a probe or a proposal, as a finding, or as a mask
+//! of facts.
 
 mod batches;
 mod busy_slots;
@@ -14,6 +15,7 @@ mod facts;
 mod facts_state;
 mod fair_queue;
 mod findings;
+mod groups;
 mod history;
 mod host_queue;
 mod lateness;
@@ -28,6 +30,7 @@ mod proposals;
 mod roles;
 mod saved_state;
 mod selection;
+mod sharing;
 mod subject;
 mod targets;
 mod unchecked;
@@ -94,6 +97,8 @@ pub(super) struct HealthChecks {
     /// Services whose targets still follow these earlier rules.
     outdated: Vec<(ServiceKey, Arc<CheckRules>)>,
     probes: ProbeScheduler,
+    /// The targets that wait for the running probe of another one.
+    followers: BTreeMap<TargetId, Vec<TargetId>>,
     opinions: OpinionQueue,
     lateness: Lateness,
     timers: TimerWheel<Timer>,
@@ -127,6 +132,7 @@ impl HealthChecks {
             resolved: ServiceMap::default(),
             outdated: Vec::new(),
             probes: ProbeScheduler::new(limits),
+            followers: BTreeMap::new(),
             opinions: OpinionQueue::new(limits),
             lateness: Lateness::default(),
             timers: TimerWheel::default(),
@@ -247,6 +253,7 @@ impl HealthChecks {
             warned_services: self.probes.warned.service_count(),
             unchecked: unchecked.map(|(service, targets)| (service.clone(), targets.len())).collect(),
             unchecked_instances: self.unchecked_instances(registry),
+            checks_shared: self.probes.shared_results,
             checks_overlapped: self.probes.overlaps,
             ..NamingCounters::default()
         }

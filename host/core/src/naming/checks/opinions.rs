@@ -2,6 +2,9 @@
 //!
 //! Other members probe a target before it is marked unhealthy. They also probe an unhealthy one from time to
 //! time, since the checking member would miss its recovery for the same reason.
+//!
+//! The targets that fail in one shared probe share a request. Another member may get further than this one,
+//! and read the details of the first target. It is then asked about each of the others.
 
 use super::fair_queue::FairQueue;
 use super::limits::ProbeLimits;
@@ -10,10 +13,11 @@ use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::audit;
 use crate::cluster::NodeId;
 use crate::health;
-use crate::naming::registry::Registry;
+use crate::naming::registry::{OptionalDeadline, Registry};
 use crate::naming::{Effect, ProbeJob, TargetId};
 use crate::plugin::Outcome;
 use crate::time::Millis;
+use std::collections::BTreeMap;
 
 /// Time beyond two check timeouts after which a request that was sent counts as lost, and may be repeated.
 /// A member may have to finish another probe first.
@@ -26,7 +30,12 @@ const REVIEW_SPACING: Millis = Millis(100);
 /// The requests that wait for earlier ones to be answered.
 #[derive(Debug)]
 pub(super) struct OpinionQueue {
-    requests: FairQueue<QueuedRequest>,
+    /// Those that the current result has caused so far.
+    new: Vec<QueuedRequest>,
+    /// Only the first of each list is sent.
+    requests: FairQueue<Vec<QueuedRequest>>,
+    /// The rest of the lists whose first is in flight.
+    followers: BTreeMap<TargetId, Vec<QueuedRequest>>,
     in_flight: usize,
     max_in_flight: usize,
 }
@@ -42,7 +51,13 @@ struct QueuedRequest {
 
 impl OpinionQueue {
     pub(super) fn new(limits: ProbeLimits) -> Self {
-        Self { requests: FairQueue::default(), in_flight: 0, max_in_flight: limits.opinion_requests() }
+        Self {
+            new: Vec::new(),
+            followers: BTreeMap::new(),
+            requests: FairQueue::default(),
+            in_flight: 0,
+            max_in_flight: limits.opinion_requests(),
+        }
     }
 
     pub(super) const fn queued(&self) -> usize {
@@ -66,28 +81,59 @@ impl HealthChecks {
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
         if let Some(probe) = self.probes.get_mut(id)
-            && probe.opinion_request.is_none_or(|pending| pending.deadline.is_some_and(|end| end <= now))
+            && probe
+                .opinion_request
+                .is_none_or(|pending| pending.deadline.time().is_some_and(|end| end <= now))
         {
             // A starting instance may pass before the opinions arrive, so they must not fail it.
             let was_healthy = subject.is_healthy() && !probe.is_starting(now);
-            probe.opinion_request = Some(OpinionRequest { deadline: None, was_healthy });
+            probe.opinion_request =
+                Some(OpinionRequest { deadline: OptionalDeadline::default(), was_healthy });
             probe.next_review = now + REVIEW_INTERVAL;
             let job = check.job(id, subject, Millis(0), state.to_vec());
             let request = QueuedRequest { job, members, fingerprint: probe.fingerprint, queued_at: now };
-            self.opinions.requests.push(&probe.service, request);
+            self.opinions.new.push(request);
         }
         true
+    }
+
+    /// Queues the requests that one result has caused.
+    pub(super) fn queue_opinion_requests(&mut self) {
+        let requests = std::mem::take(&mut self.opinions.new);
+        // The previous release does not tell whether its opinion is shareable.
+        if self.has_older_member() {
+            requests.into_iter().for_each(|request| self.queue_together(vec![request]));
+        } else {
+            self.queue_together(requests);
+        }
+    }
+
+    fn queue_together(&mut self, requests: Vec<QueuedRequest>) {
+        if let Some(probe) = requests.first().and_then(|first| self.probes.get(first.job.id)) {
+            self.opinions.requests.push(&probe.service, requests);
+        }
+    }
+
+    /// Returns the state of a request, unless its target or check has gone.
+    fn pending(&mut self, request: &QueuedRequest) -> Option<&mut OpinionRequest> {
+        let probe = self.probes.get_mut(request.job.id)?;
+        probe.opinion_request.as_mut().filter(|_| probe.fingerprint == request.fingerprint)
     }
 
     /// Sends as many queued requests as the limit allows, except those whose target or check has gone.
     pub(super) fn send_opinion_requests(&mut self, now: Millis) {
         while self.opinions.in_flight < self.opinions.max_in_flight
-            && let Some(request) = self.opinions.requests.pop()
+            && let Some(mut requests) = self.opinions.requests.pop()
         {
-            let QueuedRequest { job, members, fingerprint, queued_at } = request;
-            let probe = self.probes.get_mut(job.id).filter(|probe| probe.fingerprint == fingerprint);
-            let Some(pending) = probe.and_then(|probe| probe.opinion_request.as_mut()) else { continue };
-            pending.deadline = Some(now + job.timeout + job.timeout + SECOND_OPINION_TIMEOUT);
+            requests.retain(|request| {
+                let Some(pending) = self.pending(request) else { return false };
+                let timeout = request.job.timeout;
+                pending.deadline = OptionalDeadline::at(now + timeout + timeout + SECOND_OPINION_TIMEOUT);
+                true
+            });
+            let mut requests = requests.into_iter();
+            let Some(QueuedRequest { job, members, queued_at, .. }) = requests.next() else { continue };
+            self.opinions.followers.insert(job.id, requests.collect());
             self.opinions.in_flight += 1;
             self.lateness.record(now, now.since(queued_at));
             self.effects.push(Effect::RequestOpinions { job, members });
@@ -105,8 +151,9 @@ impl HealthChecks {
         check: &ResolvedCheck,
         state: &[u8],
     ) {
+        let joins_request = !self.opinions.new.is_empty() && !self.has_older_member();
         let is_due = self.probes.get(id).is_some_and(|probe| {
-            now >= probe.next_review.max(self.probes.next_review)
+            (joins_request || now >= probe.next_review.max(self.probes.next_review))
                 && probe.facts.is_none()
                 && !probe.state.damping.suppressed()
         });
@@ -123,8 +170,18 @@ impl HealthChecks {
         registry: &Registry,
         id: TargetId,
         outcomes: &[Outcome],
+        is_shareable: bool,
     ) {
         self.apply_opinions(registry, id, outcomes);
+        for request in self.opinions.followers.remove(&id).unwrap_or_default() {
+            let Some(pending) = self.pending(&request) else { continue };
+            if is_shareable {
+                self.apply_opinions(registry, request.job.id, outcomes);
+            } else {
+                pending.deadline = OptionalDeadline::default();
+                self.queue_together(vec![QueuedRequest { queued_at: now, ..request }]);
+            }
+        }
         self.opinions.in_flight = self.opinions.in_flight.saturating_sub(1);
         self.send_opinion_requests(now);
     }

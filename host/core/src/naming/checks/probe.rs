@@ -5,15 +5,17 @@
 
 use super::capacity::{ProbeCapacity, ProbeKind, ProbeSlot};
 use super::facts_state::FactState;
+use super::groups::{GroupKey, ProbeGroups};
 use super::history::VerdictHistory;
 use super::limits::ProbeLimits;
 use super::verdict_gap::VerdictGap;
 use super::warnings::WarningCounts;
-use crate::check_state::{CheckRecord, STARTUP_INTERVAL, STARTUP_PERIOD};
+use crate::check_state::{CheckRecord, STARTUP_PERIOD};
 use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
 use crate::ids::{ClientId, ServiceKey};
 use crate::naming::TargetId;
+use crate::naming::registry::OptionalDeadline;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;
 use crate::time::Millis;
@@ -30,6 +32,9 @@ pub struct ProbeReport {
     pub duration: Millis,
     /// The state for the next probe; `None` keeps the current one.
     pub state: Option<Vec<u8>>,
+    /// Whether it holds for every instance with this check, address and port: the plugin is pure, and has
+    /// used neither the target's details nor a state.
+    pub is_shareable: bool,
 }
 
 /// State of one target, for `explain`.
@@ -39,7 +44,7 @@ pub struct ProbeState {
     pub counts: VerdictCounts,
     /// Current interval.
     pub interval: Millis,
-    /// Probes started.
+    /// Probes started, including shared ones.
     pub runs: u64,
     /// Inconclusive probes.
     pub inconclusive: u64,
@@ -64,7 +69,17 @@ pub(super) struct ProbeTarget {
     pub due: Millis,
     /// `None` unless a probe is running.
     slot: Option<ProbeSlot>,
+    /// Whether it is due, and waits for capacity.
     waiting: bool,
+    /// Whether it has a place in the queue. That remains when it follows another probe meanwhile.
+    is_queued: bool,
+    pub group: GroupKey,
+    /// Whether it waits for the result of another target's probe.
+    pub is_following: bool,
+    /// Whether it is due together with a group that does not share.
+    pub needs_spread: bool,
+    /// The number of its timers that may fire without a review while another member probes it.
+    pub standby_rounds: u8,
     pub opinion_request: Option<OpinionRequest>,
     /// When second opinions may next be requested while it is unhealthy.
     pub next_review: Millis,
@@ -86,24 +101,35 @@ pub(super) struct ProbeTarget {
     /// The registration that had yet to pass when its latest probe started.
     pub registration: Option<u64>,
     /// The end of a newcomer's [`STARTUP_PERIOD`].
-    startup_end: Option<Millis>,
+    startup_end: OptionalDeadline,
 }
 
 impl ProbeTarget {
     pub(super) const fn is_running(&self) -> bool {
-        self.slot.is_some()
+        self.slot.is_some() || self.is_following
     }
 
-    /// Notes the record of its instance at the start of a probe.
-    pub(super) fn follow_record(&mut self, now: Millis, record: &CheckRecord) {
+    /// Notes the start of a probe, its own or a shared one, and the `record` that its instance has then.
+    pub(super) fn begin(&mut self, now: Millis, record: &CheckRecord, fingerprint: u64) {
         self.registration = record.registration;
-        let startup_end = self.startup_end.unwrap_or(now + STARTUP_PERIOD);
-        self.startup_end = (record.awaits_readiness() && !record.is_unverified).then_some(startup_end);
+        self.startup_end = if record.awaits_readiness() && !record.is_unverified {
+            OptionalDeadline::at(self.startup_end.time().unwrap_or(now + STARTUP_PERIOD))
+        } else {
+            OptionalDeadline::default()
+        };
+        if std::mem::replace(&mut self.fingerprint, fingerprint) != fingerprint {
+            self.saved = None;
+            self.opinion_request = None;
+        }
+        self.waiting = false;
+        self.standby_rounds = 0;
+        self.state.runs += 1;
+        self.state.lateness = now.since(self.due);
     }
 
     /// Returns whether it is a newcomer that is probed often, and whose failures are expected.
     pub(super) fn is_starting(&self, now: Millis) -> bool {
-        self.startup_end.is_some_and(|end| now < end)
+        self.startup_end.time().is_some_and(|end| now < end)
     }
 
     /// Returns what the next probe is for.
@@ -126,8 +152,8 @@ impl ProbeTarget {
 /// A pending request for second opinions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OpinionRequest {
-    /// `None` while the request is queued.
-    pub deadline: Option<Millis>,
+    /// Not set while the request is queued.
+    pub deadline: OptionalDeadline,
     /// The instance's health at the time of the request.
     pub was_healthy: bool,
 }
@@ -145,6 +171,9 @@ pub(super) struct ProbeScheduler {
     slots: Vec<(NonZeroU32, Option<Box<ProbeTarget>>)>,
     free: Vec<u32>,
     capacity: ProbeCapacity,
+    pub groups: ProbeGroups,
+    /// Results that followers have got.
+    pub shared_results: u64,
     pub overlaps: u64,
     /// Targets held unhealthy by flap damping.
     pub suppressed: usize,
@@ -164,6 +193,8 @@ impl ProbeScheduler {
             slots: Vec::new(),
             free: Vec::new(),
             capacity: ProbeCapacity::new(limits),
+            groups: ProbeGroups::default(),
+            shared_results: 0,
             overlaps: 0,
             suppressed: 0,
             suppressions: 0,
@@ -189,8 +220,8 @@ impl ProbeScheduler {
     pub(super) fn add(
         &mut self,
         client: &ClientId,
-        service: &ServiceKey,
-        host: &ArcStr,
+        (service, host): (&ServiceKey, &ArcStr),
+        group: GroupKey,
         due: Millis,
         interval: Millis,
         position: usize,
@@ -204,6 +235,11 @@ impl ProbeScheduler {
             due,
             slot: None,
             waiting: false,
+            is_queued: false,
+            group,
+            is_following: false,
+            needs_spread: false,
+            standby_rounds: 0,
             opinion_request: None,
             next_review: Millis(0),
             warning_countdown: 0,
@@ -215,7 +251,7 @@ impl ProbeScheduler {
             has_had_verdict: false,
             gap: None,
             registration: None,
-            startup_end: None,
+            startup_end: OptionalDeadline::default(),
         };
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push((NonZeroU32::MIN, None));
@@ -223,14 +259,18 @@ impl ProbeScheduler {
         });
         let slot = &mut self.slots[index as usize];
         slot.1 = Some(Box::new(probe));
-        TargetId { index, generation: slot.0 }
+        let id = TargetId { index, generation: slot.0 };
+        self.groups.insert(group, id);
+        id
     }
 
     pub(super) fn remove(&mut self, id: TargetId) {
         self.clear_warning(id);
         self.release(id);
         let Some(probe) = self.get(id) else { return };
+        let group = probe.group;
         self.suppressed -= usize::from(probe.state.damping.suppressed());
+        self.groups.remove(group, id);
         let slot = &mut self.slots[id.index as usize];
         *slot = (slot.0.checked_add(1).unwrap_or(NonZeroU32::MIN), None);
         self.free.push(id.index);
@@ -264,7 +304,7 @@ impl ProbeScheduler {
         if probe.is_running() {
             let slow = health::ProbeResult { outcome: Outcome::Failed, duration: Millis(0) };
             probe.state.interval = health::next_interval(probe.state.interval, &slow, profile);
-            self.overlaps += 1;
+            self.overlaps += u64::from(!probe.is_following);
             return DueAction::Skip;
         }
         let kind = probe.kind(is_healthy, profile);
@@ -272,39 +312,29 @@ impl ProbeScheduler {
             return DueAction::Start;
         }
         probe.waiting = true;
-        capacity.enqueue(id, kind, &probe.service, &probe.host);
+        if !std::mem::replace(&mut probe.is_queued, true) {
+            capacity.enqueue(id, kind, &probe.service, &probe.host);
+        }
         DueAction::Wait
     }
 
     /// Dequeues the next target that may start.
     pub(super) fn next_waiting(&mut self) -> Option<TargetId> {
         while let Some(id) = self.capacity.dequeue() {
-            if let Some(probe) = self.get_mut(id) {
-                probe.waiting = false;
+            let Some(probe) = self.get_mut(id) else { continue };
+            probe.is_queued = false;
+            if std::mem::take(&mut probe.waiting) {
                 return Some(id);
             }
         }
         None
     }
 
-    /// Records the start of a probe.
-    pub(super) fn start(
-        &mut self,
-        now: Millis,
-        id: TargetId,
-        fingerprint: u64,
-        is_healthy: bool,
-        profile: &CheckProfile,
-    ) {
+    /// Takes the capacity for a probe that starts.
+    pub(super) fn occupy(&mut self, id: TargetId, is_healthy: bool, profile: &CheckProfile) {
         let Some((probe, capacity)) = self.with_capacity(id) else { return };
-        if std::mem::replace(&mut probe.fingerprint, fingerprint) != fingerprint {
-            probe.saved = None;
-            probe.opinion_request = None;
-        }
         probe.slot =
             Some(capacity.occupy(probe.kind(is_healthy, profile), &probe.service, probe.host.clone()));
-        probe.state.runs += 1;
-        probe.state.lateness = now.since(probe.due);
     }
 
     /// Records that a running probe only waits for its target.
@@ -312,14 +342,6 @@ impl ProbeScheduler {
         if let Some((ProbeTarget { slot: Some(slot), service, .. }, capacity)) = self.with_capacity(id) {
             capacity.mark_idle(slot, service);
         }
-    }
-
-    /// Sets and returns the time at which a target is next due.
-    pub(super) fn reschedule(&mut self, now: Millis, id: TargetId, jitter: Millis) -> Option<Millis> {
-        let probe = self.get_mut(id)?;
-        let pause = probe.state.interval + jitter;
-        probe.due = now + if probe.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
-        Some(probe.due)
     }
 
     /// Records a result, and returns the instance's new health if it changes.
@@ -365,9 +387,9 @@ impl ProbeScheduler {
 
     /// Records the end of the running probe, if there is one.
     pub(super) fn release(&mut self, id: TargetId) {
-        if let Some((probe, capacity)) = self.with_capacity(id)
-            && let Some(slot) = probe.slot.take()
-        {
+        let Some((probe, capacity)) = self.with_capacity(id) else { return };
+        probe.is_following = false;
+        if let Some(slot) = probe.slot.take() {
             capacity.release(slot, &probe.service, &probe.host);
         }
     }
@@ -377,7 +399,7 @@ impl ProbeScheduler {
     pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> Option<bool> {
         let probe = self.get_mut(id)?;
         let OpinionRequest { was_healthy, .. } =
-            probe.opinion_request.take_if(|request| request.deadline.is_some())?;
+            probe.opinion_request.take_if(|request| request.deadline.time().is_some())?;
         if was_healthy && !confirmed {
             let state = &mut probe.state;
             let was_suppressed = state.damping.suppressed();

@@ -1,5 +1,6 @@
 //! Selects the check of a service cluster, and its parameters.
 
+use super::groups::GroupKey;
 use super::{HealthChecks, Subject};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::check_state::Coverage;
@@ -7,7 +8,7 @@ use crate::check_timing;
 use crate::cluster::owner::hash;
 use crate::facts::FactSelection;
 use crate::health::{CheckProfile, ParamOrigin};
-use crate::ids::ServiceKey;
+use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
@@ -27,12 +28,14 @@ pub(super) struct ResolvedCheck {
     pub profile: CheckProfile,
     pub facts: FactSelection,
     /// All names in `facts`.
-    fact_names: Arc<[String]>,
+    pub fact_names: Arc<[String]>,
     pub coverage: Coverage,
     /// Stored with its failures, if they may hide instances.
     failure_stamp: Option<ArcStr>,
     /// Of the checker.
     fingerprint: u64,
+    /// Of the checker, the profile and the namespace.
+    group_fingerprint: u64,
 }
 
 impl ResolvedCheck {
@@ -44,6 +47,10 @@ impl ResolvedCheck {
             subject.instance.port,
             self.selected.port_of(subject.instance),
         ))
+    }
+
+    pub(super) fn group_key(&self, client: &ClientId, instance: &Instance) -> GroupKey {
+        fingerprint(&(self.group_fingerprint, client, &instance.ip, self.selected.port_of(instance)))
     }
 
     /// Returns the revision to store with a failure that may hide the instance.
@@ -61,6 +68,7 @@ impl ResolvedCheck {
     ) -> Box<ProbeJob> {
         Box::new(ProbeJob {
             id,
+            followers: Vec::new(),
             target: Arc::new(self.selected.target(subject.service.key, subject.instance)),
             checker: self.checker.clone(),
             lateness,
@@ -180,7 +188,9 @@ impl HealthChecks {
         selected.settings.checker.settings.clear();
         let facts = std::mem::take(&mut selected.facts);
         let fact_names = facts.metadata.union(&facts.metrics).cloned().collect();
-        let fingerprint = fingerprint(&checker);
+        let checker_fingerprint = fingerprint(&checker);
+        // The profile has floating-point numbers, which have no hash.
+        let timing = format!("{profile:?}");
         Arc::new(ResolvedCheck {
             selected,
             checker,
@@ -189,7 +199,8 @@ impl HealthChecks {
             fact_names,
             coverage,
             failure_stamp,
-            fingerprint,
+            fingerprint: checker_fingerprint,
+            group_fingerprint: fingerprint(&(checker_fingerprint, timing, subject.service.key.namespace())),
         })
     }
 

@@ -60,15 +60,19 @@ impl HealthChecks {
         let is_awaited = check.coverage.readiness && subject.instance.check.registration.is_some();
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
-        let due = if is_awaited || subject.expects_single_primary() { now } else { now + delay };
-        let id = self.probes.add(
-            client,
-            subject.service.key,
-            &subject.instance.ip,
-            due,
-            profile.min_interval,
-            position,
-        );
+        let group = check.group_key(client, subject.instance);
+        let due = if subject.expects_single_primary() {
+            now
+        } else if is_awaited {
+            self.earliest_start(now, group)
+        } else {
+            // With a delay for each member, every group would be due at the low end.
+            let earliest = now + profile.first_delay;
+            let allowed = earliest..=earliest + profile.first_spread;
+            self.group_due(group).filter(|due| allowed.contains(due)).unwrap_or(now + delay)
+        };
+        let place = (subject.service.key, &subject.instance.ip);
+        let id = self.probes.add(client, place, group, due, profile.min_interval, position);
         self.timers.insert(due, Timer::Probe(id));
         id
     }
@@ -76,9 +80,11 @@ impl HealthChecks {
     /// Advances the next probe of an instance that has registered again, and so needs a fresh pass.
     pub(in crate::naming) fn follow_registration(&mut self, now: Millis, id: TargetId, instance: &Instance) {
         let registration = instance.check.registration;
-        let Some(probe) = self.probes.get_mut(id).filter(|_| registration.is_some()) else { return };
+        let Some(probe) = self.probes.get(id).filter(|_| registration.is_some()) else { return };
+        let earliest = self.earliest_start(now, probe.group);
+        let Some(probe) = self.probes.get_mut(id) else { return };
         // A client that registers without pause must not be probed without pause.
-        let Some(due) = probe.state.last.as_ref().map(|(at, _)| now.max(*at + STARTUP_INTERVAL)) else {
+        let Some(due) = probe.state.last.as_ref().map(|(at, _)| earliest.max(*at + STARTUP_INTERVAL)) else {
             return;
         };
         if probe.registration != registration && due < probe.due {

@@ -3,6 +3,7 @@
 use super::probe::{DueAction, ProbeTarget};
 use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
+use crate::check_state::STARTUP_INTERVAL;
 use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
@@ -10,11 +11,14 @@ use crate::plugin::Verdict;
 use crate::roles;
 use crate::time::Millis;
 
+/// Number of timers between two reviews of a target that another member probes.
+const STANDBY_ROUNDS: u8 = 15;
+
 impl HealthChecks {
     /// Handles a target's timer. The next probe is scheduled from the start of this one.
     pub(super) fn probe_due(&mut self, now: Millis, registry: &Registry, id: TargetId) {
-        // An earlier timer has replaced this one.
-        if self.probes.get(id).is_some_and(|probe| probe.due > now) {
+        // Another timer may have replaced this one.
+        if self.probes.get(id).is_some_and(|probe| probe.due > now) || self.stand_by(now, id) {
             return;
         }
         let Some(subject) = self.subject(registry, id) else { return };
@@ -39,6 +43,9 @@ impl HealthChecks {
             let needs_cleanup = is_running || has_stale_facts || subject.shows_warning();
             // The target of another member keeps its timer, because this member may take it over.
             let needs_timer = !is_disabled || needs_cleanup;
+            if let Some(probe) = self.probes.get_mut(id).filter(|_| !is_disabled && !is_running) {
+                probe.standby_rounds = STANDBY_ROUNDS;
+            }
             if needs_timer {
                 return self.schedule_next_probe(now, id, &check.profile);
             }
@@ -46,13 +53,29 @@ impl HealthChecks {
         }
         let is_healthy = subject.is_healthy();
         match self.probes.on_due(id, is_healthy, &check.profile) {
-            DueAction::Start => self.start_probe(now, id, subject, is_healthy, &check),
+            DueAction::Start => self.start_probe(now, registry, id, subject, is_healthy, &check),
             DueAction::Skip => {
                 self.open_gap(now, id);
                 self.schedule_next_probe(now, id, &check.profile);
             }
             DueAction::Wait => _ = self.open_gap(now, id),
         }
+    }
+
+    /// Only renews the timer of another member's target, without reading the registry, unless it needs a
+    /// review. Returns whether it did.
+    fn stand_by(&mut self, now: Millis, id: TargetId) -> bool {
+        let Some(probe) = self.probes.get_mut(id).filter(|probe| probe.standby_rounds > 0) else {
+            return false;
+        };
+        let may_need_mask = self.cut_off_since.is_some() || self.masks.contains_key(&probe.service);
+        if may_need_mask || self.ring.owns(&probe.client) {
+            probe.standby_rounds = 0;
+            return false;
+        }
+        probe.standby_rounds -= 1;
+        self.set_timer(now, id, Millis(0));
+        true
     }
 
     /// Drops what this node knows from probing a target. It would be outdated if the target came back.
@@ -84,7 +107,7 @@ impl HealthChecks {
         while let Some(id) = self.probes.next_waiting() {
             let Some(subject) = self.subject(registry, id) else { continue };
             let check = self.resolve(subject);
-            self.start_probe(now, id, subject, subject.is_healthy(), &check);
+            self.start_probe(now, registry, id, subject, subject.is_healthy(), &check);
             if let Some(state) = self.state(id) {
                 // An adaptive interval may stretch to its maximum.
                 let delay = (state.interval + state.lateness).since(check.profile.max_interval);
@@ -103,30 +126,49 @@ impl HealthChecks {
     fn start_probe(
         &mut self,
         now: Millis,
+        registry: &Registry,
         id: TargetId,
         subject: Subject<'_>,
         is_healthy: bool,
         check: &ResolvedCheck,
     ) {
         if let Some(probe) = self.probes.get_mut(id) {
-            probe.follow_record(now, &subject.instance.check);
+            probe.begin(now, &subject.instance.check, check.fingerprint(subject));
         }
-        self.probes.start(now, id, check.fingerprint(subject), is_healthy, &check.profile);
-        self.schedule_next_probe(now, id, &check.profile);
+        self.probes.occupy(id, is_healthy, &check.profile);
+        let jitter = self.draw_jitter(id, &check.profile);
+        self.set_timer(now, id, jitter);
         let Some(probe) = self.probes.get(id) else { return };
-        self.effects.push(Effect::Probe(check.job(id, subject, probe.state.lateness, probe.saved_state())));
+        let mut job = check.job(id, subject, probe.state.lateness, probe.saved_state());
+        self.regroup(id, subject, check);
+        self.add_followers(now, registry, &mut job, jitter);
+        self.effects.push(Effect::Probe(job));
     }
 
     fn schedule_next_probe(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
-        let Some(interval) = self.state(id).map(|state| state.interval) else { return };
-        let jitter = Millis(self.random_up_to(fraction_of(interval, profile.jitter)));
-        if let Some(due) = self.probes.reschedule(now, id, jitter) {
-            self.timers.insert(due, Timer::Probe(id));
-        }
+        let jitter = self.draw_jitter(id, profile);
+        self.set_timer(now, id, jitter);
     }
 
-    /// Handles the result of a probe.
-    pub(in crate::naming) fn complete_probe(
+    fn draw_jitter(&mut self, id: TargetId, profile: &CheckProfile) -> Millis {
+        let max = self.state(id).map_or(0, |state| fraction_of(state.interval, profile.jitter));
+        Millis(self.random_up_to(max))
+    }
+
+    /// Makes a target due after its interval and `jitter`.
+    pub(super) fn set_timer(&mut self, now: Millis, id: TargetId, jitter: Millis) {
+        let Some(probe) = self.probes.get_mut(id) else { return };
+        let max_advance =
+            if std::mem::take(&mut probe.needs_spread) { probe.state.interval.0 / 2 } else { 0 };
+        let advance = Millis(self.random_up_to(max_advance));
+        let Some(probe) = self.probes.get_mut(id) else { return };
+        let pause = (probe.state.interval + jitter).since(advance);
+        probe.due = now + if probe.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
+        self.timers.insert(probe.due, Timer::Probe(id));
+    }
+
+    /// Applies the result of a probe to one target.
+    pub(super) fn apply_report(
         &mut self,
         now: Millis,
         registry: &Registry,
@@ -139,8 +181,7 @@ impl HealthChecks {
         // The verdict of a check that was removed or changed meanwhile says nothing about the current one.
         let is_obsolete = check.checker.is_none() || self.has_changed(id, subject, &check);
         if is_obsolete {
-            self.probes.release(id);
-            return self.start_queued(now, registry);
+            return self.probes.release(id);
         }
         let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.saved_state();
@@ -197,7 +238,6 @@ impl HealthChecks {
         } else {
             self.forget_probes(id);
         }
-        self.start_queued(now, registry);
     }
 
     /// Proposes and logs the change of health that `verdict` has caused, and returns whether it did.

@@ -45,7 +45,11 @@ pub(super) fn check_with_code(
     let (_, job) = node.probes.remove(position(node).unwrap());
     let verdict = Verdict { facts: pairs(facts).to_vec(), ..Verdict::from_host(outcome, code, "") };
     node.step(|naming, now| {
-        naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1), state: None })
+        naming.complete_probe(
+            now,
+            job.id,
+            ProbeReport { verdict, duration: Millis(1), state: None, is_shareable: false },
+        )
     });
 }
 

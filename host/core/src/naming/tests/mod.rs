@@ -28,6 +28,7 @@ mod retention;
 mod roles;
 mod saved_state;
 mod seeds;
+mod sharing;
 mod unchecked;
 mod warnings;
 
@@ -178,7 +179,11 @@ impl TestNode {
         let (_, job) = self.probes.pop().expect("a check was started");
         let verdict = Verdict::from_host(outcome, "test", "");
         self.step(|naming, now| {
-            naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1), state: None })
+            naming.complete_probe(
+                now,
+                job.id,
+                ProbeReport { verdict, duration: Millis(1), state: None, is_shareable: false },
+            )
         });
     }
 }

@@ -98,7 +98,7 @@ impl Site {
                         naming.complete_probe(
                             now,
                             id,
-                            ProbeReport { verdict, duration: Millis(STEP), state: None },
+                            ProbeReport { verdict, duration: Millis(STEP), state: None, is_shareable: false },
                         );
                     }
                 });

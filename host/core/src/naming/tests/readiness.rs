@@ -158,7 +158,7 @@ fn lack_of_verdicts_adds_no_second_primary() {
     let (_, job) = node.probes.pop().unwrap();
     let facts = [("role".into(), "primary".into())].into();
     let verdict = Verdict { facts, ..Verdict::from_host(Outcome::Passed, "", "") };
-    let report = ProbeReport { verdict, duration: Millis(1), state: None };
+    let report = ProbeReport { verdict, duration: Millis(1), state: None, is_shareable: false };
     node.step(|naming, now| naming.complete_probe(now, job.id, report));
     assert_eq!(node.state(1), Passing);
     node.register_persistent(persistent(2));

@@ -9,7 +9,8 @@ fn probe(node: &mut TestNode, outcome: Outcome, state: Option<&str>) -> String {
     }
     let (_, job) = node.probes.pop().unwrap();
     let verdict = Verdict::from_host(outcome, "test", "");
-    let report = ProbeReport { verdict, duration: Millis(1), state: state.map(Into::into) };
+    let report =
+        ProbeReport { verdict, duration: Millis(1), state: state.map(Into::into), is_shareable: false };
     node.step(|naming, now| naming.complete_probe(now, job.id, report));
     String::from_utf8(job.state).unwrap()
 }

@@ -9,7 +9,7 @@ fn run(node: &mut TestNode, seconds: u64, code: &str) {
         for (_, job) in std::mem::take(&mut node.probes) {
             let outcome = if job.target.port == 1 { Outcome::Inconclusive } else { Outcome::Passed };
             let verdict = Verdict::from_host(outcome, code, "why");
-            let report = ProbeReport { verdict, duration: Millis(1), state: None };
+            let report = ProbeReport { verdict, duration: Millis(1), state: None, is_shareable: false };
             node.step(|naming, now| naming.complete_probe(now, job.id, report));
         }
     }

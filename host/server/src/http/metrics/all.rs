@@ -95,6 +95,8 @@ metrics! { CURRENT:
         "Running health checks";
     CHECKS_WAITING = Gauge "muster_checks_waiting" []
         "Health checks queued behind a concurrency limit";
+    CHECKS_SHARED = Counter "muster_checks_shared_total" []
+        "Results that instances got from the probe of another instance";
     CHECKS_OVERLAPPED = Counter "muster_checks_overlapped_total" []
         "Health checks skipped because the previous one was still running";
     LATENESS = Histogram "muster_check_lateness_seconds" []

@@ -244,6 +244,7 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     scrape.add_single(&all::CHECK_TARGETS, counters.targets);
     scrape.add_single(&all::CHECKS_RUNNING, counters.checks_running);
     scrape.add_single(&all::CHECKS_WAITING, counters.checks_waiting);
+    scrape.add_single(&all::CHECKS_SHARED, counters.checks_shared);
     scrape.add_single(&all::CHECKS_OVERLAPPED, counters.checks_overlapped);
     scrape.add_single(&all::DAMPED, counters.damped);
     scrape.add_single(&all::DAMPED_TOTAL, counters.damped_total);
