@@ -12,7 +12,9 @@ use std::sync::Arc;
 /// Returns whether an ephemeral instance gets no calls because of its client, whatever its check says.
 fn is_reported_down(listed: &Instance) -> bool {
     let local = &listed.check.local;
-    listed.ephemeral && !listed.healthy && (!local.has_failed || local.is_reported_down)
+    // A saved instance carries its failure, with or without the overlay.
+    let has_failed = local.has_failed || !listed.check.failed.is_empty();
+    listed.ephemeral && !listed.healthy && (!has_failed || local.is_reported_down)
 }
 
 impl Naming {

@@ -432,3 +432,30 @@ fn heartbeats_and_timeouts_work_across_a_broken_link() {
     trio.advance(2 + 5);
     trio.assert_lists(0..3, &[]);
 }
+
+#[test]
+fn amendment_is_neither_a_heartbeat_nor_a_timeout() {
+    for healthy in [true, false] {
+        let mut trio = Trio::new();
+        let owner = owner::owner(&IDS.into(), &format!("{IP}:80")).unwrap().0 as usize - 1;
+        let other = (owner + 1) % 3;
+        let mut wire = VecDeque::new();
+        trio.run(other, &mut wire, |naming, now| {
+            let instance = Instance { healthy, ..Instance::new(IP, 80) };
+            naming.register(now, &ClientId::address(IP, 80, true), &orders(), instance).unwrap();
+        });
+        let Some((.., DistroMessage::Sync { seq, mut records })) = wire.pop_front() else {
+            panic!("no sync")
+        };
+        // First the registration, and then its amendment.
+        for _ in 0..2 {
+            for node in 0..3 {
+                let message = DistroMessage::Sync { seq, records: records.clone() };
+                trio.step(node, |naming, now| naming.receive(now, IDS[(node + 1) % 3], message));
+            }
+            trio.advance(10);
+            records[0].version = records[0].version.amended(IDS[owner], trio.now);
+        }
+        trio.assert_lists(0..3, &[]);
+    }
+}

@@ -87,14 +87,16 @@ impl Naming {
             return self.write_removal(now, key);
         }
         let unhealthy = !instances.is_empty() && instances.iter().all(|instance| !instance.healthy);
+        // An amendment of a known write says nothing about the client's heartbeats.
+        let is_new_write = self.live_version(key) != Some(Version::new(version.stamp, version.node));
         // Only an HTTP client becomes unhealthy by silence, and its heartbeats may arrive here instead.
-        let is_marked_silent = unhealthy && matches!(key.client, ClientId::Address { .. });
+        let is_marked_silent = is_new_write && unhealthy && matches!(key.client, ClientId::Address { .. });
         let must_object = is_marked_silent && self.is_alive_locally(now, key);
         self.put_version(now, key, version, None);
         if let Some((distro, remaining)) = self.distro.as_mut().zip(retained_for) {
             distro.retained.insert(key.clone(), now + remaining);
         }
-        self.put_synced(now, key, version, instances, !unhealthy);
+        self.put_synced(now, key, version, instances, is_new_write && !unhealthy);
         if self.distro.as_ref().is_some_and(|distro| distro.id == version.node) {
             self.announce_retention(now, key);
         }
