@@ -22,9 +22,10 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
   const close = (): void => setDialog(undefined);
   const missing = useWritePermission(id);
   const enabled = service.total - service.disabled;
-  const badge = (
-    <Badge tone={SERVICE_TONES[service.status]}>{enabled ? t.healthyOf(service.healthy, enabled) : health.empty}</Badge>
-  );
+  const pending = service.pending ?? 0;
+  const tone = pending > 0 && service.status === 'healthy' ? 'accent' : SERVICE_TONES[service.status];
+  const counts = dotted(t.healthyOf(service.healthy - pending, enabled), pending > 0 && health.pendingCount(pending));
+  const badge = <Badge tone={tone}>{enabled ? counts : health.empty}</Badge>;
   const checkers = service.checkers.join(', ');
   const subtitle = dotted(
     useNamespaceName()(id.namespaceId),
