@@ -336,7 +336,7 @@ LONG = [
     ),
     Suite(
         "bindings",
-        "a check binding on examples/production, with Spring Cloud and Dubbo applications",
+        "deployments on examples/production, judged by the calls of Spring Cloud and Dubbo consumers",
         cores=OWN_CORES,
         tools=("production", "spring-cloud", "dubbo", "spring-actuator"),
         tests=("production::bindings::*",),
@@ -379,7 +379,7 @@ BEFORE_RELEASE = [
         "upgrade",
         f"a rolling upgrade under load from {last_release.LAST_RELEASE}, which it builds first",
         cores=OWN_CORES,
-        tools=("java-3", "go-grpc"),
+        tools=("java-3", "go-grpc", "production", "spring-cloud", "dubbo", "spring-actuator"),
         build=(last_release.build_last_release,),
         steps=(last_release.rolling_upgrade,),
     ),
