@@ -75,10 +75,7 @@ pub(super) async fn register_checked(
     let select =
         |service| request("PUT", &format!("/nacos/v1/ns/cluster?serviceName={}&{check}", name(service)));
     let register = |index| {
-        request(
-            "POST",
-            &format!("/nacos/v1/ns/instance?{}&ephemeral=false", instance(index / size, index % size)),
-        )
+        request("POST", &format!("/nacos/v1/ns/instance?{}&ephemeral=false", instance(index / size, index)))
     };
     for requests in [
         (0..services).map(create).collect(),
@@ -100,9 +97,11 @@ fn name(service: usize) -> String {
 
 /// Returns the query that identifies an instance.
 ///
-/// Instances are spread over the addresses of the check target.
+/// Instances are spread over the addresses of the check target. Each is a client of its own, so that no
+/// probe is shared.
 fn instance(service: usize, index: usize) -> String {
-    format!("serviceName={}&ip={}&port={}", name(service), address(index % usize::from(ADDRESSES)), index + 1)
+    let addresses = usize::from(ADDRESSES);
+    format!("serviceName={}&ip={}&port={}", name(service), address(index % addresses), index / addresses + 1)
 }
 
 /// A histogram of how late checks started: upper bounds in seconds, and cumulative counts.

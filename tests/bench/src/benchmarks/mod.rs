@@ -4,6 +4,7 @@ mod checks;
 mod consul;
 mod guest;
 mod http;
+mod interfaces;
 mod lists;
 mod memory;
 mod nacos;
@@ -13,6 +14,7 @@ mod publish;
 mod restart;
 mod scale;
 mod targets;
+mod throttled;
 
 pub(crate) use outage::OutageOptions;
 
@@ -46,6 +48,10 @@ pub(crate) enum Benchmark {
     Restart,
     /// Lateness of checks with many targets
     Targets,
+    /// Probes of a provider with many interfaces
+    Interfaces,
+    /// Checks on a node with a tenth of a core
+    Throttled,
     /// Lists and searches at ten times the usual size
     Lists,
 }
@@ -81,6 +87,8 @@ impl Benchmark {
             Self::Scale => Runtime::new()?.block_on(scale::run(context)),
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
+            Self::Interfaces => Runtime::new()?.block_on(interfaces::run(context)),
+            Self::Throttled => Runtime::new()?.block_on(throttled::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
         }
     }

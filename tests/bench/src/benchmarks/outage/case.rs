@@ -60,6 +60,10 @@ pub(super) enum Case {
     Zone,
     /// Both sdk and zone
     ZoneSdk,
+    /// One node with 100,000 instances, of providers with 40 interfaces
+    Providers,
+    /// The same, registered by gRPC clients
+    ProvidersSdk,
 }
 
 impl Case {
@@ -68,11 +72,23 @@ impl Case {
     }
 
     pub(super) fn instances(self) -> usize {
-        if self == Self::Small { 2_000 } else { 10_000 }
+        match self {
+            Self::Small => 2_000,
+            Self::Providers | Self::ProvidersSdk => 100_000,
+            _ => 10_000,
+        }
+    }
+
+    pub(super) fn interfaces(self) -> usize {
+        if matches!(self, Self::Providers | Self::ProvidersSdk) { 40 } else { 1 }
+    }
+
+    pub(super) fn has_one_node(self) -> bool {
+        matches!(self, Self::Node | Self::Providers | Self::ProvidersSdk)
     }
 
     pub(super) fn has_sdk_clients(self) -> bool {
-        matches!(self, Self::Sdk | Self::ZoneSdk)
+        matches!(self, Self::Sdk | Self::ZoneSdk | Self::ProvidersSdk)
     }
 
     pub(super) fn loses_member(self) -> bool {

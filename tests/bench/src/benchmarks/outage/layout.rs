@@ -38,13 +38,24 @@ pub(crate) struct Layout {
     pub(super) services: usize,
     /// Instances per service.
     pub(super) size: usize,
+    /// The number of services in which each address is registered.
+    pub(super) interfaces: usize,
 }
 
 impl Layout {
     /// Divides `instances` into whole services, whose names begin with `prefix`.
     pub(crate) fn new(prefix: &'static str, instances: usize) -> Self {
         let size = instances.min(SERVICE_SIZE);
-        Self { prefix, services: instances / size, size }
+        Self { prefix, services: instances / size, size, interfaces: 1 }
+    }
+
+    pub(super) fn with_interfaces(self, interfaces: usize) -> Self {
+        Self { interfaces, ..self }
+    }
+
+    /// Returns the number of different addresses.
+    pub(super) fn hosts(self) -> usize {
+        self.services.div_ceil(self.interfaces) * self.size
     }
 
     pub(crate) fn instances(self) -> usize {
@@ -61,7 +72,7 @@ impl Layout {
             _ if slot.is_multiple_of(2) => Fate::Survives,
             _ => Fate::GoesDark,
         };
-        Ipv4Addr::from_bits(fate.base() + (service * self.size + slot + 1) as u32)
+        Ipv4Addr::from_bits(fate.base() + (service / self.interfaces * self.size + slot + 1) as u32)
     }
 
     pub(super) fn addresses(self, service: usize) -> impl Iterator<Item = Ipv4Addr> {

@@ -55,8 +55,9 @@ pub(super) async fn run(context: &mut Context, options: &OutageOptions) -> anyho
     let mut failures = Vec::new();
     for &case in if options.cases.is_empty() { all } else { &options.cases } {
         let layout =
-            Layout::new(PREFIX, options.instances.unwrap_or(context.size(case.instances(), QUICK_INSTANCES)));
-        let side = if case == Case::Node { Side::Node } else { Side::Cluster };
+            Layout::new(PREFIX, options.instances.unwrap_or(context.size(case.instances(), QUICK_INSTANCES)))
+                .with_interfaces(case.interfaces());
+        let side = if case.has_one_node() { Side::Node } else { Side::Cluster };
         let ours = measure(context, case, layout, side).await?;
         let theirs = match case {
             Case::Small => Some((CONSUL, measure(context, case, layout, Side::Consul).await?)),

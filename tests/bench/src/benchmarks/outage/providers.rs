@@ -25,10 +25,11 @@ impl Providers {
     /// Spreads clients over `members`, and returns once they have registered all instances.
     pub(crate) async fn start(layout: Layout, members: &[SocketAddr]) -> anyhow::Result<Self> {
         let mut clients = JoinSet::new();
-        for first in (0..layout.services).step_by(SERVICES_PER_CLIENT) {
+        let per_client = SERVICES_PER_CLIENT.max(layout.interfaces);
+        for first in (0..layout.services).step_by(per_client) {
             let mut starting = JoinSet::new();
             for slot in 0..layout.size {
-                let services = first..layout.services.min(first + SERVICES_PER_CLIENT);
+                let services = first..layout.services.min(first + per_client);
                 let register = |service| {
                     payload::register_at(&layout.name(service), &layout.address(service, slot).to_string())
                 };

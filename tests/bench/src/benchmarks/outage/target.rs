@@ -19,7 +19,7 @@ const BACKLOG: u32 = 4_096;
 #[derive(Debug, Default)]
 pub(super) struct Target {
     checks: AtomicUsize,
-    checked_instances: AtomicUsize,
+    checked_hosts: AtomicUsize,
     hangs: AtomicBool,
 }
 
@@ -40,7 +40,7 @@ impl Target {
             let (mut stream, _) = listener.accept().await.context("the check target cannot accept")?;
             let IpAddr::V4(address) = stream.local_addr()?.ip() else { continue };
             checked.insert(address);
-            self.checked_instances.store(checked.len(), Ordering::Relaxed);
+            self.checked_hosts.store(checked.len(), Ordering::Relaxed);
             self.checks.fetch_add(1, Ordering::Relaxed);
             if self.hangs.load(Ordering::Relaxed) && Fate::of(address) == Some(Fate::GoesDark) {
                 connections.spawn(async move {
@@ -58,8 +58,8 @@ impl Target {
         self.checks.load(Ordering::Relaxed)
     }
 
-    pub(super) fn checked_instances(&self) -> usize {
-        self.checked_instances.load(Ordering::Relaxed)
+    pub(super) fn checked_hosts(&self) -> usize {
+        self.checked_hosts.load(Ordering::Relaxed)
     }
 
     /// Sets whether the dark half accepts connections without ever responding.

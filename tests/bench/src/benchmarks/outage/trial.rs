@@ -40,7 +40,7 @@ impl Trial<'_> {
     pub(super) async fn run(&mut self, servers: &[Server]) -> anyhow::Result<()> {
         let mut watched: Vec<_> = servers.iter().collect();
         eventually("a check of every instance", async || {
-            Ok(self.target.checked_instances() == self.layout.instances())
+            Ok(self.target.checked_hosts() == self.layout.hosts())
         })
         .await?;
         sleep(self.context.size(self.case.warm_up(), Duration::ZERO)).await;
@@ -66,6 +66,9 @@ impl Trial<'_> {
         self.add("a client was not served", (unserved + anomalies.failed_lists) as f64, "times");
         if let Some(slowest) = visits.iter().map(|visit| visit.time).max() {
             self.add("slowest new client", slowest.as_secs_f64() * 1e3, "ms");
+        }
+        if let Some(slowest) = visits.iter().map(|visit| visit.until_registered).max() {
+            self.add("slowest new client, without its publish", slowest.as_secs_f64() * 1e3, "ms");
         }
         if let Some(first_term) = first_term {
             self.add("leader elections", term(&watched).await? - first_term, "times");

@@ -13,6 +13,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(super) struct Visit {
     pub(super) time: Duration,
+    /// The part of `time` that needs no durable write.
+    pub(super) until_registered: Duration,
     pub(super) was_served: bool,
 }
 
@@ -39,8 +41,11 @@ async fn keep_visiting(server: SocketAddr, mut stop: watch::Receiver<()>) -> Vec
     let mut visits = Vec::new();
     loop {
         let start = Instant::now();
-        let was_served = matches!(timeout(TIMEOUT, visit(server, visits.len())).await, Ok(Ok(())));
-        visits.push(Visit { time: start.elapsed(), was_served });
+        let mut registered_at = None;
+        let was_served =
+            matches!(timeout(TIMEOUT, visit(server, visits.len(), &mut registered_at)).await, Ok(Ok(())));
+        let until_registered = registered_at.unwrap_or_else(Instant::now) - start;
+        visits.push(Visit { time: start.elapsed(), until_registered, was_served });
         tokio::select! {
             () = sleep(PAUSE) => {}
             _ = stop.changed() => return visits,
@@ -49,9 +54,10 @@ async fn keep_visiting(server: SocketAddr, mut stop: watch::Receiver<()>) -> Vec
 }
 
 /// Connects, which includes a query, then registers and publishes.
-async fn visit(server: SocketAddr, number: usize) -> anyhow::Result<()> {
+async fn visit(server: SocketAddr, number: usize, registered_at: &mut Option<Instant>) -> anyhow::Result<()> {
     let name = format!("visitor-{}", server.port());
     let mut client = Client::connect(server).await?;
     client.call(&payload::register(&name, number)).await?;
+    *registered_at = Some(Instant::now());
     client.call(&payload::publish(&name, &number.to_string())).await.map(drop)
 }
