@@ -34,6 +34,12 @@ const INTERFACE: &str = "muster.Greeting";
 /// Starts an application with the node's address and these settings.
 #[track_caller]
 fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
+    Process::start(java(node, name, settings).arg(class), None)
+}
+
+/// Returns the command of [`start`], without the class.
+#[track_caller]
+fn java(node: &Node, name: &str, settings: &[String]) -> Command {
     let built = build_dir().parent().expect("target/<profile>").join("clients/dubbo");
     let (classes, jars) = (built.join("classes"), built.join("dependency"));
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
@@ -60,9 +66,8 @@ fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
         ])
         .args(settings.iter().map(|setting| format!("-Ddubbo.{setting}")))
         .arg("-cp")
-        .arg(format!("{}:{}/*", classes.display(), jars.display()))
-        .arg(class);
-    Process::start(&mut command, None)
+        .arg(format!("{}:{}/*", classes.display(), jars.display()));
+    command
 }
 
 /// Returns the settings of a provider with this port and registration mode.
@@ -230,4 +235,43 @@ fn e198_e199_e201_e202_applications_load_configuration_and_publish_metadata() {
     }
     remove(&admin, "caller.configurators", "dubbo");
     wait_served_by(&consumer, NOTIFY_TIMEOUT, &[port]);
+}
+
+#[test]
+fn interfaces_of_a_provider_share_their_probes() {
+    const INTERFACES: u32 = 40;
+    const ROUNDS: u64 = 6;
+    let [port, management_port] = [(); 2].map(|()| free_port());
+    let node = Node::with(Config::new().text("health", "first-spread", "0s"));
+    let mut bind = Command::new(muster_tests::node::binary());
+    bind.args(["check", "bind", "HTTP", "path=/actuator/health", "--timeout", "3s", "--namespace", "public"]);
+    bind.args(["--port", &management_port.to_string(), "--server", &format!("http://{}", node.addr)]);
+    muster_tests::process::run(&mut bind, START_TIMEOUT);
+
+    std::fs::write(node.directory().join("db"), "").unwrap();
+    let mut command = java(&node, "greeting", &provider_settings(port, BY_INTERFACE));
+    command.args([format!("-Dinterfaces={INTERFACES}"), format!("-Dmanagement.port={management_port}")]);
+    let provider = Process::start(command.current_dir(node.directory()).arg("muster.Provider"), None);
+    eventually(START_TIMEOUT, || {
+        ensure(node.metric("muster_check_targets") >= f64::from(INTERFACES), || provider.log.text())
+    });
+    let wait_for_runs = |version: u32, min: u64| {
+        let service = encode(&format!("providers:{INTERFACE}:{version}:"));
+        let path = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.1&port={port}");
+        eventually(START_TIMEOUT, || {
+            let explanation = node.get(&path).data();
+            explanation["probe"]["runs"].as_u64().filter(|runs| *runs >= min).ok_or(explanation.to_string())
+        })
+    };
+    for version in 1..INTERFACES {
+        wait_for_runs(version, 2);
+    }
+    let endpoint = Http { addr: ([127, 0, 0, 1], management_port).into() };
+    let count = || endpoint.get("/requests").body.parse::<u64>().unwrap();
+    let first_run = wait_for_runs(1, 0);
+    let before = count();
+    wait_for_runs(1, first_run + ROUNDS);
+    let requests = count() - before;
+    let runs = wait_for_runs(1, 0) - first_run;
+    assert!((1..=2 * runs).contains(&requests), "{requests} requests for {runs} checks of each interface");
 }

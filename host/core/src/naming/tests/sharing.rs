@@ -28,7 +28,7 @@ struct Provider {
 impl Provider {
     fn new(mut node: TestNode, readiness: bool) -> Self {
         node.bind(namespace(), Some(BoundCheck { readiness, ..every_five_seconds() }));
-        let client = (1..).map(connection).find(|client| node.naming.owns(client)).unwrap();
+        let client = (1..).map(connection).find(|client| node.naming.ring.owns(client)).unwrap();
         Self { node, client, is_shareable: true }
     }
 
@@ -226,7 +226,7 @@ fn unshareable_opinion_is_requested_for_each_interface() {
 #[test]
 fn takeover_begins_with_a_shared_probe() {
     let mut provider = Provider::in_cluster();
-    provider.client = (1..).map(connection).find(|client| !provider.node.naming.owns(client)).unwrap();
+    provider.client = (1..).map(connection).find(|client| !provider.node.naming.ring.owns(client)).unwrap();
     (0..INTERFACES).for_each(|number| provider.register(&interface(number), at(81)));
     assert_eq!(provider.run(20_000, Passed).len(), 4);
     provider.node.step(|naming, now| naming.set_view(now, MemberView::default()));
