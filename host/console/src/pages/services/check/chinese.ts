@@ -34,7 +34,10 @@ export const SETTINGS: Record<string, [label: string, hint?: string]> = {
   'private key of the client certificate, unless tls-certificate includes it': ['客户端私钥', '证书中已包含时可留空'],
   'with TLS, warn if the certificate expires in fewer days; 0 never warns': ['证书到期提醒天数', '0 表示不提醒'],
   'request path': ['请求路径'],
-  'request headers as name:value pairs, separated by |': ['请求头', '格式为 name:value，多个用 | 分隔'],
+  'request headers as name:value, separated by |; a value with a colon is not sent': [
+    '请求头',
+    '格式为 name:value，多个用 | 分隔；值中含冒号的请求头不会发送',
+  ],
   // biome-ignore lint/suspicious/noTemplateCurlyInString: the plugin's own placeholder
   'secret that replaces ${secret.token} in the headers': ['令牌', '替换请求头中的 `${secret.token}`'],
   'healthy status codes for rule `expected`, such as 200,204 or 2xx': [
