@@ -1,9 +1,9 @@
 //! Deterministic simulation of a cluster with a virtual clock and network.
 //!
 //! It injects loss, delay, duplication, reordering, partitions, broken links, crashes, shutdowns, restarts,
-//! clock skew and failing targets, and checks each [`Invariant`] continuously. A failing seed is printed; add
-//! it to [`REGRESSION_SEEDS`]. `pair` has scripted scenarios for two nodes, and `trio` for failovers and
-//! broken links.
+//! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. A failing seed is
+//! printed; add it to [`REGRESSION_SEEDS`]. `pair` has scripted scenarios for two nodes, and `trio` for
+//! failovers and broken links.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
@@ -12,7 +12,7 @@ mod trio;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::{FaultPlan, InjectedBug, Invariant, World};
+use world::{Accident, FaultPlan, InjectedBug, Invariant, World};
 
 /// Returns the seeds to run. The variable `SEEDS` sets their number.
 #[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
@@ -21,8 +21,14 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 /// Seeds that failed once, by plan. They always run.
-const REGRESSION_SEEDS: [(&str, u64); 5] =
-    [("skewed", 3), ("skewed", 1_026), ("blackouts", 63), ("crashing", 630), ("broken_link", 23)];
+const REGRESSION_SEEDS: [(&str, u64); 6] = [
+    ("skewed", 3),
+    ("skewed", 1_026),
+    ("blackouts", 63),
+    ("crashing", 630),
+    ("broken_link", 23),
+    ("deploying_with_restarts", 25),
+];
 
 /// Runs every seed and reports the one that failed.
 fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
@@ -49,6 +55,7 @@ const CALM: FaultPlan = FaultPlan {
     sdks: false,
     skew: 60,
     blind: false,
+    deployments: None,
     injected_bug: None,
 };
 
@@ -97,6 +104,21 @@ fn failing_over(seed: u64) -> FaultPlan {
 
 fn blind(seed: u64) -> FaultPlan {
     FaultPlan { nodes: 3 + seed as usize % 3, blind: true, ..CALM }
+}
+
+fn accident(seed: u64) -> Option<Accident> {
+    Some([Accident::Kills, Accident::WrongCheck, Accident::Outages][seed as usize % 3])
+}
+
+fn deploying(seed: u64) -> FaultPlan {
+    let faults = [lossy, partitioned, everything, broken_link, blind][seed as usize % 5];
+    FaultPlan { deployments: accident(seed), ..faults(seed / 15) }
+}
+
+/// Three nodes keep their quorum through the crashes, so failures are detected in a bounded time.
+fn deploying_with_restarts(seed: u64) -> FaultPlan {
+    let faults = if seed.is_multiple_of(2) { failing_over(0) } else { blackouts(seed) };
+    FaultPlan { deployments: accident(seed), ..faults }
 }
 
 #[test]
@@ -149,20 +171,30 @@ fn registrations_and_deregistrations_after_a_failover_take_effect() {
     run_seeds("failing_over", failing_over);
 }
 
+#[test]
+fn deployments_keep_their_rules_under_every_fault() {
+    run_seeds("deploying", deploying);
+}
+
+#[test]
+fn deployments_keep_their_rules_while_members_restart() {
+    run_seeds("deploying_with_restarts", deploying_with_restarts);
+}
+
+fn assert_detects(invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan) {
+    let messages = (0..20).filter_map(|seed| {
+        let plan = FaultPlan { injected_bug: Some(fault), ..plan(seed) };
+        let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
+        panic.downcast_ref::<String>().cloned()
+    });
+    let (expected, mut seen) = (format!("{invariant:?} is broken"), Vec::new());
+    let is_found = messages.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&expected));
+    assert!(is_found, "{fault:?} does not break {invariant:?}: {seen:?}");
+}
+
 /// Violates each invariant on purpose, to show that it is really checked.
 #[test]
 fn every_invariant_detects_its_injected_fault() {
-    let assert_detects = |invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan| {
-        let messages = (0..20).filter_map(|seed| {
-            let plan = FaultPlan { injected_bug: Some(fault), ..plan(seed) };
-            let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
-            panic.downcast_ref::<String>().cloned()
-        });
-        let (expected, mut seen) = (format!("{invariant:?} is broken"), Vec::new());
-        let is_found =
-            messages.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&expected));
-        assert!(is_found, "{fault:?} does not break {invariant:?}: {seen:?}");
-    };
     use InjectedBug as S;
     use Invariant as P;
     assert_detects(P::NoAcknowledgedWriteLost, S::DropsAWrite, calm);
@@ -180,4 +212,23 @@ fn every_invariant_detects_its_injected_fault() {
     assert_detects(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
     assert_detects(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
     assert_detects(P::Termination, S::BusyLoops, calm);
+}
+
+#[test]
+fn every_invariant_of_deployments_detects_its_injected_fault() {
+    use InjectedBug as S;
+    use Invariant as P;
+    let kills = |_| FaultPlan { deployments: Some(Accident::Kills), ..CALM };
+    let wrong_check = |_| FaultPlan { deployments: Some(Accident::WrongCheck), ..CALM };
+    let outages = |_| FaultPlan { deployments: Some(Accident::Outages), ..CALM };
+    assert_detects(P::NewcomerIsHeldBack, S::IgnoresReadiness, kills);
+    assert_detects(P::ReadinessEmptiesNoList, S::HidesEveryNewcomer, outages);
+    assert_detects(P::RestartHoldsNothingBack, S::ForgetsTheListedInstance, deploying_with_restarts);
+    assert_detects(P::WrongCheckHidesNothing, S::SparesNothing, wrong_check);
+    assert_detects(P::MembersAgreeOnStates, S::DropsRetention, kills);
+    assert_detects(P::PassBelongsToItsRegistration, S::ReusesVerdicts, kills);
+    assert_detects(P::ProbeRevivesNoRetainedInstance, S::MissesLostConnections, kills);
+    assert_detects(P::DrainLeavesAWorkingInstance, S::CountsPendingReplacements, kills);
+    assert_detects(P::RecoveryNeedsAPass, S::RecoversByHealth, outages);
+    assert_detects(P::SteadyInstanceCausesNoWrites, S::WritesEveryHeartbeat, kills);
 }

@@ -1,5 +1,6 @@
 //! The invariants of the simulation, and where each is specified.
 
+use super::fleet::{FLEET_IP, shop};
 use super::{InjectedBug, PROPAGATION_DELAY, PROVIDER_IP, World, db, service};
 use muster_core::cluster::owner;
 use muster_core::naming::ServiceSnapshot;
@@ -29,6 +30,16 @@ pub(crate) enum Invariant {
     BeatingInstanceStaysHealthy,
     NewestRegistrationIsListed,
     DeregistrationTakesEffect,
+    NewcomerIsHeldBack,
+    ReadinessEmptiesNoList,
+    RestartHoldsNothingBack,
+    WrongCheckHidesNothing,
+    MembersAgreeOnStates,
+    PassBelongsToItsRegistration,
+    ProbeRevivesNoRetainedInstance,
+    DrainLeavesAWorkingInstance,
+    RecoveryNeedsAPass,
+    SteadyInstanceCausesNoWrites,
 }
 
 impl Invariant {
@@ -49,6 +60,16 @@ impl Invariant {
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
                 "applications/service-discovery.md: failover"
             }
+            Self::NewcomerIsHeldBack | Self::ReadinessEmptiesNoList | Self::DrainLeavesAWorkingInstance => {
+                "host/README.md: who gets calls"
+            }
+            Self::RestartHoldsNothingBack
+            | Self::WrongCheckHidesNothing
+            | Self::MembersAgreeOnStates
+            | Self::PassBelongsToItsRegistration
+            | Self::ProbeRevivesNoRetainedInstance
+            | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
+            Self::RecoveryNeedsAPass => "operations/events.md: service.up",
         }
     }
 }
@@ -106,6 +127,8 @@ impl World {
         for provider in &self.providers {
             expected.insert(provider.service.to_string(), [format!("{PROVIDER_IP}:80")].into());
         }
+        let ports = self.fleet.running().into_iter().map(|index| self.fleet.processes[index].port);
+        expected.insert(shop().to_string(), ports.map(|port| format!("{FLEET_IP}:{port}")).collect());
         let stored = self.durable.acknowledged.iter().cloned();
         expected.entry(db().to_string()).or_default().extend(stored);
         expected.retain(|_, hosts| !hosts.is_empty());

@@ -1,16 +1,20 @@
 //! The simulated world: nodes, network, clients, check targets and invariants.
 
 mod clients;
+mod fleet;
+mod fleet_invariants;
 mod invariants;
 mod network;
 mod nodes;
 mod providers;
 mod targets;
 
+pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
 
 use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList};
+use muster_core::events::{HealthHistory, ServiceTracker};
 use muster_core::naming::{Naming, ServiceSnapshot, TargetId};
 use muster_core::plugin::Outcome;
 use muster_core::{ClientId, Instance, ServiceKey};
@@ -55,6 +59,8 @@ pub(crate) struct FaultPlan {
     pub(crate) skew: u64,
     /// Every probe of the first node fails.
     pub(crate) blind: bool,
+    /// A service under a check binding is deployed again and again.
+    pub(crate) deployments: Option<Accident>,
     /// A deliberate bug that must violate an invariant.
     pub(crate) injected_bug: Option<InjectedBug>,
 }
@@ -90,6 +96,26 @@ pub(crate) enum InjectedBug {
     IgnoresTheDeregisteredAddress,
     /// A connection that ends right after its return counts as the end of its provider.
     SettlesAtOnce,
+    /// The binding is stored without `--readiness`.
+    IgnoresReadiness,
+    /// A newcomer is held back even if nothing else is left.
+    HidesEveryNewcomer,
+    /// A client that reconnects counts as a newcomer.
+    ForgetsTheListedInstance,
+    /// A failure hides its instance even if none passes.
+    SparesNothing,
+    /// Only its holder knows that an instance is retained.
+    DropsRetention,
+    /// A pass counts for later processes at its address.
+    ReusesVerdicts,
+    /// A lost connection counts as open.
+    MissesLostConnections,
+    /// Any healthy instance replaces a drained one.
+    CountsPendingReplacements,
+    /// Any healthy instance ends an outage.
+    RecoversByHealth,
+    /// A heartbeat is replicated like a registration.
+    WritesEveryHeartbeat,
 }
 
 enum Packet {
@@ -114,6 +140,7 @@ enum Event {
     Http(usize),
     Connection(usize),
     Provider(usize),
+    Fleet,
     Beat(usize),
     InjectFaults,
     Restart(usize),
@@ -141,6 +168,7 @@ struct SimNode {
     naming: Naming,
     members: MemberList,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
+    events: (ServiceTracker, HealthHistory),
     skew: u64,
     /// Start time, which identifies the incarnation.
     started: u64,
@@ -186,6 +214,7 @@ pub(crate) struct World {
     http: Vec<HttpClient>,
     grpc: Vec<GrpcClient>,
     providers: Vec<providers::Provider>,
+    fleet: fleet::Fleet,
     calls: u64,
     /// Number of addresses given to clients.
     deployments: u16,
@@ -225,6 +254,7 @@ impl World {
             http: Vec::new(),
             grpc: Vec::new(),
             providers: Vec::new(),
+            fleet: fleet::Fleet::default(),
             calls: 0,
             deployments: 0,
             crashes: Vec::new(),
@@ -260,6 +290,9 @@ impl World {
         if plan.sdks {
             world.add_providers();
         }
+        if plan.deployments.is_some() {
+            world.add_fleet();
+        }
         world.schedule(7_000, Event::InjectFaults);
         world
     }
@@ -274,6 +307,7 @@ impl World {
         self.assert_converged();
         self.assert_no_write_lost();
         self.assert_health_matches_targets();
+        self.assert_states_match_processes();
     }
 
     fn next_random(&mut self) -> u64 {
@@ -341,6 +375,7 @@ impl World {
             Event::Http(client) => self.http(client),
             Event::Connection(client) => self.connection(client),
             Event::Provider(index) => self.provide(index),
+            Event::Fleet => self.run_fleet(),
             Event::Beat(client) => {
                 self.assert_stable_service_listed();
                 self.assert_connections_listed();

@@ -8,7 +8,12 @@ impl World {
         self.side[from] != self.side[to] || [Some([from, to]), Some([to, from])].contains(&self.broken_link)
     }
 
-    pub(super) fn transmit(&mut self, from: usize, to: usize, packet: Packet) {
+    pub(super) fn transmit(&mut self, from: usize, to: usize, mut packet: Packet) {
+        if let Packet::Message(DistroMessage::Sync { records, .. }) = &mut packet
+            && self.has_bug(InjectedBug::DropsRetention)
+        {
+            records.iter_mut().for_each(|record| record.retained_for = None);
+        }
         if self.is_suppressed(from, &packet) {
             return;
         }

@@ -28,6 +28,7 @@ impl World {
             naming,
             members,
             published: BTreeMap::new(),
+            events: Default::default(),
             skew,
             started: self.now,
             ready: false,
@@ -91,6 +92,9 @@ impl World {
     }
 
     fn execute(&mut self, node: usize, effect: Effect) {
+        if self.plan.deployments.is_some() {
+            self.inspect_effect(node, &effect);
+        }
         self.execute_check_effect(node, &effect);
         if matches!(effect, Effect::Loaded) && !self.has_bug(InjectedBug::DropsLastKnown) {
             let last_known = std::mem::take(&mut self.last_known[node]);

@@ -1,5 +1,6 @@
 //! Persistent instances: a model of Raft, and simulated health checks.
 
+use super::fleet::FLEET_IP;
 use super::invariants::{Invariant, assert_invariant};
 use super::{EPOCH, Event, InjectedBug, World, db};
 use muster_core::Instance;
@@ -65,10 +66,15 @@ impl World {
 
     /// Commits a write if this node has a quorum. The acknowledgement is sometimes lost.
     pub(super) fn propose(&mut self, node: usize, command: &Command) -> bool {
+        self.commit(node, command).is_some() && !(self.is_fault_period() && self.up_to(9) == 0)
+    }
+
+    /// Commits a write if this node has a quorum, and returns its index in the log.
+    pub(super) fn commit(&mut self, node: usize, command: &Command) -> Option<usize> {
         let reached = |other: &usize| self.nodes[*other].is_some() && !self.is_cut(node, *other);
         let reached: Vec<usize> = (0..self.plan.nodes).filter(reached).collect();
         if reached.len() * 2 <= self.plan.nodes {
-            return false;
+            return None;
         }
         let (_, changes) = self.durable.rows.run(command);
         self.durable.log.push(changes);
@@ -76,7 +82,11 @@ impl World {
             let delay = 1 + self.up_to(30);
             self.schedule(delay, Event::Replicate { node: other, from: node });
         }
-        !(self.is_fault_period() && self.up_to(9) == 0)
+        Some(self.durable.log.len() - 1)
+    }
+
+    pub(super) fn has_applied_all(&self, node: usize) -> bool {
+        self.durable.applied[&node] == self.durable.log.len()
     }
 
     /// Applies new entries, if their source is reachable.
@@ -130,27 +140,31 @@ impl World {
         if let Some(target) = self.targets.get_mut(&address) {
             target.checked[node] = (now, ring);
         }
-        let outcome = self.probe_outcome(node, &address);
-        let delay = 1 + self.up_to(40);
+        let outcome = self.probe_outcome(node, job, &address);
+        // A slow probe may outlast its process.
+        let delay = 1 + self.up_to(if address.starts_with(FLEET_IP) { 1_500 } else { 40 });
         let incarnation = self.incarnation(node);
         self.schedule(delay, Event::Probed { node, incarnation, id: job.id, outcome });
     }
 
     /// Returns a node's verdict on a target, with the injected faults.
-    fn probe_outcome(&mut self, node: usize, address: &str) -> Outcome {
+    fn probe_outcome(&mut self, node: usize, job: &ProbeJob, address: &str) -> Outcome {
+        let blind = self.plan.blind && self.is_fault_period() && node == 0;
+        if address.starts_with(FLEET_IP) && !blind {
+            return self.probe_process(job);
+        }
         let has_plugin_fault = address == at_port(0) && self.up_to(2) > 0;
         if has_plugin_fault {
             let counts_as_failure = self.has_bug(InjectedBug::CountsPluginFaults);
             return if counts_as_failure { Outcome::Failed } else { Outcome::Inconclusive };
         }
         let up = self.targets.get(address).is_some_and(|target| target.up);
-        let blind = self.plan.blind && self.is_fault_period() && node == 0;
         if up && !blind { Outcome::Passed } else { Outcome::Failed }
     }
 
     pub(super) fn probed(&mut self, node: usize, id: TargetId, outcome: Outcome) {
         let verdict = Verdict::from_host(outcome, "simulated", "");
-        let report = ProbeReport { verdict, duration: Millis(5), state: None };
+        let report = ProbeReport { verdict, duration: Millis(5), state: None, is_shareable: true };
         self.step(node, |naming, now| naming.complete_probe(now, id, report));
     }
 
@@ -161,7 +175,7 @@ impl World {
         for member in members {
             let other = member.0 as usize - 1;
             let reached = self.nodes.get(other).is_some_and(Option::is_some) && !self.is_cut(node, other);
-            outcomes.extend(reached.then(|| self.probe_outcome(other, &address)));
+            outcomes.extend(reached.then(|| self.probe_outcome(other, job, &address)));
         }
         if self.has_bug(InjectedBug::IgnoresOpinions) {
             outcomes.fill(Outcome::Inconclusive);

@@ -1,0 +1,202 @@
+//! Compares what the nodes say about the [fleet](super::fleet) with the truth about its processes.
+
+use super::fleet::{FLEET_IP, shop};
+use super::invariants::{Invariant, assert_invariant};
+use super::{HEALED_AT, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
+use muster_core::Instance;
+use muster_core::check_state::CheckState::{Failing, Passing};
+use muster_core::cluster::DistroMessage;
+use muster_core::events::{EventKind, ServiceUpdate};
+use muster_core::naming::{Effect, InstanceQuery, Origins, ServiceSnapshot};
+use muster_core::persist::Command;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Maximum time for a verdict and its second opinions to be committed.
+const VERDICT_IN_FLIGHT: u64 = 3_000;
+/// Maximum time to detect a failure, also if the probing member changes meanwhile.
+const DETECTED_WITHIN: u64 = 45_000;
+/// Two rounds of anti-entropy, which spreads the last writes of a member that has crashed.
+const AGREED_WITHIN: u64 = 11_000;
+/// By now every startup period has ended, and every overlay without an instance has expired.
+const STEADY_AT: u64 = SETTLED_AT - 30_000;
+
+fn is_passing(instance: &Instance) -> bool {
+    instance.healthy && instance.check_state() == Some(Passing)
+}
+
+impl World {
+    pub(super) fn origins_at(&self, node: usize) -> Origins {
+        self.nodes[node].as_ref().unwrap().naming.origins(self.time(node), &shop())
+    }
+
+    /// Returns the ports that a consumer calls.
+    fn called(&self, list: &ServiceSnapshot) -> BTreeSet<u16> {
+        let query = InstanceQuery { healthy_only: true, enabled_only: true, ..InstanceQuery::default() };
+        let mut instances = list.select(&query).instances;
+        instances.retain(|one| !(self.has_bug(InjectedBug::HidesEveryNewcomer) && one.check.is_newcomer()));
+        instances.iter().map(|one| one.port).collect()
+    }
+
+    /// Checks every list and every write of a node.
+    pub(super) fn inspect_effect(&mut self, node: usize, effect: &Effect) {
+        let is_write = match effect {
+            Effect::Publish(list) if list.key == shop() => {
+                if self.nodes[node].as_ref().is_some_and(|node| node.ready) {
+                    self.assert_calls_and_states(node, list);
+                    self.assert_recovery_has_pass(node, list);
+                }
+                true
+            }
+            Effect::Send { message, .. } => match &**message {
+                DistroMessage::Sync { records, .. } => records.iter().any(|one| one.key.service == shop()),
+                other => matches!(other, DistroMessage::Findings { .. }),
+            },
+            Effect::Propose { command: Command::BatchMetadata { service, .. }, .. } => *service == shop(),
+            _ => false,
+        };
+        assert_invariant(Invariant::SteadyInstanceCausesNoWrites, !is_write || self.now < STEADY_AT, || {
+            format!("node {node} at {}: {effect:?}", self.now)
+        });
+    }
+
+    fn assert_calls_and_states(&self, node: usize, list: &ServiceSnapshot) {
+        let called = self.called(list);
+        for instance in &list.instances {
+            let process = self.fleet.process(instance);
+            let check = |invariant, holds| {
+                assert_invariant(invariant, holds, || {
+                    format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now)
+                });
+            };
+            if is_passing(instance) && !process.has_stopped {
+                check(Invariant::PassBelongsToItsRegistration, self.fleet.has_passed(process));
+            }
+            if process.lost.is_some() && !process.was_failing {
+                check(Invariant::ProbeRevivesNoRetainedInstance, !is_passing(instance));
+            }
+            // Otherwise a node may have yet to learn of a retention, or may have expired a live client.
+            if !self.is_network_faulty() {
+                check(Invariant::ProbeRevivesNoRetainedInstance, !(process.was_failing && instance.healthy));
+                if process.is_in_service && process.works.contains(&self.now) && instance.enabled {
+                    check(Invariant::RestartHoldsNothingBack, !list.is_held_back(instance));
+                    // A blind member carries a failure over to the right check, until it is outvoted.
+                    let may_be_hidden = self.plan.blind && self.fleet.bindings.len() > 1;
+                    check(
+                        Invariant::WrongCheckHidesNothing,
+                        may_be_hidden || called.contains(&instance.port),
+                    );
+                }
+            }
+            // An HTTP client may be unhealthy because its heartbeats are missing.
+            if instance.enabled && (instance.healthy || process.uses_grpc) {
+                check(Invariant::ReadinessEmptiesNoList, !called.is_empty());
+            }
+        }
+    }
+
+    fn assert_recovery_has_pass(&mut self, node: usize, list: &Arc<ServiceSnapshot>) {
+        let now = self.time(node);
+        let trusts_health = self.has_bug(InjectedBug::RecoversByHealth);
+        let (tracker, history) = &mut self.nodes[node].as_mut().unwrap().events;
+        let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
+        let events = tracker.observe(now, (&list.key, &update), |_| None, history);
+        let has_healthy = |list: &ServiceSnapshot| list.instances.iter().any(|one| one.healthy);
+        let has_recovered = if trusts_health {
+            has_healthy(list) && self.fleet_list(node).is_some_and(|previous| !has_healthy(previous))
+        } else {
+            events.iter().any(|event| event.kind == EventKind::ServiceUp)
+        };
+        let mut healthy = list.instances.iter().filter(|one| one.healthy && one.enabled);
+        let has_pass = healthy.any(|one| self.fleet.has_passed(self.fleet.process(one)));
+        assert_invariant(Invariant::RecoveryNeedsAPass, !has_recovered || has_pass, || {
+            format!("node {node} at {}: {:?}", self.now, list.instances)
+        });
+    }
+
+    /// Checks the rules that involve origins or several nodes, between the steps of the nodes.
+    pub(super) fn inspect_fleet(&mut self) {
+        (0..self.plan.nodes).for_each(|node| self.assert_newcomers_held_back(node));
+        if !self.is_network_faulty() || self.now > HEALED_AT {
+            self.assert_members_agree();
+        }
+        for index in self.fleet.running() {
+            let process = &self.fleet.processes[index];
+            let is_warm = self.now > process.works.start.saturating_add(VERDICT_IN_FLIGHT);
+            if is_warm && !process.is_in_service && self.all_show(index, Passing) {
+                self.fleet.processes[index].is_in_service = true;
+            }
+        }
+    }
+
+    fn assert_newcomers_held_back(&self, node: usize) {
+        let Some(list) = self.fleet_list(node) else { return };
+        let origins = self.origins_at(node);
+        if !list.instances.iter().any(|one| is_passing(one) && one.enabled && !origins.is_departing(one)) {
+            return;
+        }
+        let called = self.called(list);
+        for instance in list.instances.iter().filter(|one| called.contains(&one.port)) {
+            let process = self.fleet.process(instance);
+            let is_newcomer = process.newcomer_under == Some(self.bindings_at(node));
+            assert_invariant(
+                Invariant::NewcomerIsHeldBack,
+                !is_newcomer || self.fleet.has_passed(process),
+                || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now),
+            );
+        }
+    }
+
+    /// Asserts that no difference about an instance lasts. Saved lists are a node's own, and may differ.
+    fn assert_members_agree(&mut self) {
+        let mut views = BTreeMap::<u16, Vec<_>>::new();
+        let mut members = 0;
+        for node in 0..self.plan.nodes {
+            let Some(list) = self.fleet_list(node) else { continue };
+            if self.nodes[node].as_ref().unwrap().naming.counters().last_known > 0 {
+                continue;
+            }
+            members += 1;
+            let origins = self.origins_at(node);
+            let called = self.called(list);
+            for one in &list.instances {
+                let view = (one.weight, one.check_state(), origins.of(one).kind, called.contains(&one.port));
+                views.entry(one.port).or_default().push(view);
+            }
+        }
+        views.retain(|_, all| all.len() < members || all.iter().any(|view| *view != all[0]));
+        self.fleet.disputes.retain(|port, _| views.contains_key(port));
+        for (port, all) in views {
+            let since = *self.fleet.disputes.entry(port).or_insert(self.now);
+            assert_invariant(Invariant::MembersAgreeOnStates, self.now < since + AGREED_WITHIN, || {
+                format!("port {port} since {since}: {all:?}")
+            });
+        }
+    }
+
+    /// Asserts that a passing instance has left one that works, or whose end the leader cannot know yet.
+    pub(super) fn assert_drain_leaves_working_instance(&self, list: &ServiceSnapshot, drained: &Instance) {
+        let is_left = list.instances.iter().map(|one| self.fleet.process(one)).any(|process| {
+            let is_disconnected = process.has_stopped && process.uses_grpc;
+            let delay = if is_disconnected { PROPAGATION_DELAY } else { DETECTED_WITHIN };
+            let may_work = self.is_network_faulty() || self.now < process.works.end.saturating_add(delay);
+            let is_draining = process.drained.is_some() && !process.has_stopped;
+            may_work && !is_draining && self.fleet.has_passed(process)
+        });
+        assert_invariant(Invariant::DrainLeavesAWorkingInstance, is_left || !is_passing(drained), || {
+            format!("{} was drained at {} from {:?}", drained.port, self.now, list.instances)
+        });
+    }
+
+    /// Asserts that no process stays pending, and that each has the state that it deserves.
+    pub(super) fn assert_states_match_processes(&self) {
+        for index in self.fleet.running() {
+            let process = &self.fleet.processes[index];
+            let expected = if process.works.contains(&self.now) { Passing } else { Failing };
+            // By address: if a crash loses its registration, an HTTP client renews its predecessor's.
+            let listed = self.fleet_list(0).and_then(|list| list.find(FLEET_IP, process.port, "DEFAULT"));
+            let holds = listed.is_some_and(|one| one.check_state() == Some(expected));
+            assert_invariant(Invariant::HealthMatchesTarget, holds, || format!("{process:?} is {listed:?}"));
+        }
+    }
+}
