@@ -49,6 +49,6 @@ def build_last_release() -> None:
 
 def rolling_upgrade() -> Totals:
     """Runs the end-to-end tests that are ignored because they need the last release."""
-    selection = ["--package=muster-tests", "--test=clients", "--test=conformance", "--test=cluster"]
+    selection = ["--package=muster-tests", "--test=clients", "--test=conformance", "--test=cluster", "--test=production"]
     command = ["cargo", "test", "--locked", "--no-fail-fast", *selection, "--", "--ignored", "--test-threads=1"]
     return programs.run_logged(command, ROOT, {"MUSTER_RELEASE_BIN": str(BINARY)}, "upgrade", expected=None)

@@ -1,0 +1,8 @@
+//! One check binding for Spring Cloud and Dubbo applications, judged by the calls of their consumers.
+
+mod actuator;
+mod applications;
+mod deployments;
+mod fleet;
+mod operator;
+mod traffic;
