@@ -48,7 +48,7 @@ impl Providers {
     }
 }
 
-/// Checks that each consumer calls all `expected` providers, and no `avoided` one. A failed call fails the test.
+/// Checks that consumers call all `expected` providers, and no `avoided` one. A failed call fails the test.
 fn spread(consumers: &[Consumer], expected: &[&Providers], avoided: &[&Providers]) -> Result<(), String> {
     consumers.iter().try_for_each(|consumer| {
         let ports: Vec<_> = (0..CALLS).map(|_| consumer.call().expect("no call fails")).collect();
