@@ -84,11 +84,15 @@ pub(crate) struct Coverage {
     pub protect_threshold: f32,
 }
 
-/// The check that covered an address which was not listed when it registered.
+/// An address that was not listed when it registered.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Newcomer {
+    /// The revision of its check at that time, or the last one that it has failed.
     pub revision: ArcStr,
+    /// Whether its check had `--readiness` at that time.
     pub readiness: bool,
+    /// Whether a probe has failed. Only recorded under `--readiness`.
+    pub has_failed: bool,
 }
 
 /// Whether the client of an instance is there.
@@ -187,6 +191,11 @@ impl CheckDetails {
             && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness)
     }
 
+    /// Returns whether it is a newcomer under `--readiness` that has failed a probe of its current check.
+    pub(crate) fn is_known_unready(&self) -> bool {
+        self.newcomer.as_ref().is_some_and(|new| new.has_failed && self.revision() == Some(&new.revision))
+    }
+
     /// Returns whether its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
     pub fn lacks_verdicts(&self) -> bool {
         self.is_unverified && self.local.coverage.is_some()
@@ -234,6 +243,13 @@ impl CheckRecord {
                 details.registration = None;
                 details.is_unverified = false;
             }
+            Finding::NotReady { revision } => {
+                if let Some(newcomer) = &mut details.newcomer {
+                    newcomer.revision = revision.clone();
+                    newcomer.has_failed = true;
+                    details.is_unverified = false;
+                }
+            }
             Finding::NoVerdict => details.is_unverified = true,
             Finding::StillFailing(revisions) => details.failed = revisions.clone(),
             Finding::Recovered => {}
@@ -277,6 +293,11 @@ pub enum Finding {
         revision: ArcStr,
         /// Whether the verdict reports a role.
         has_role: bool,
+    },
+    /// A newcomer under `--readiness` has failed a probe.
+    NotReady {
+        /// The revision of the check.
+        revision: ArcStr,
     },
     /// Its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
     NoVerdict,

@@ -41,7 +41,8 @@ fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
         let own = service.metadata.as_ref().and_then(|stored| stored.clusters.get(&*instance.cluster));
         own.is_some_and(|own| own.hides_failing() && !own.checker.is_none())
     };
-    !instance.healthy && !instance.check.failed.is_empty() && (instance.ephemeral || still_hides())
+    let is_updated = instance.ephemeral || instance.check.revision().is_some();
+    !instance.healthy && !instance.check.failed.is_empty() && (is_updated || still_hides())
 }
 
 /// The passes of the instances of one protocol that take calls.
@@ -95,8 +96,9 @@ impl<'a> Passes<'a> {
         }
         // One that arrived under a wrong check has been getting calls, and the undo must not end that.
         let has_same_check = check.revision() == Some(&newcomer.revision);
-        (has_same_check && !passes.live_revisions.is_empty())
-            || passes.live_revisions.contains(&*newcomer.revision)
+        // A retained instance may be dead, so it is only better than a newcomer that is known to fail.
+        let revisions = if newcomer.has_failed { &passes.revisions } else { &passes.live_revisions };
+        (has_same_check && !revisions.is_empty()) || revisions.contains(&*newcomer.revision)
     }
 
     /// Returns whether a failing instance has a replacement. Only a pass of the same revision shows that the
@@ -288,8 +290,10 @@ impl ServiceSnapshot {
 /// The reason to believe that an instance works, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
-    /// It fails, or is a newcomer that has never passed.
+    /// It is a newcomer that has never passed, or fails a check that it has never passed.
     None,
+    /// It fails, but has passed the same check before.
+    Lapsed,
     /// It was in service before its check or its registration changed.
     Assumed,
     /// It passes, or is healthy and has no check.
@@ -298,7 +302,9 @@ enum Evidence {
 
 impl Evidence {
     fn of(instance: &Instance) -> Self {
-        if !instance.healthy || instance.check.is_newcomer() {
+        if !instance.healthy && instance.check.has_current_pass() {
+            Self::Lapsed
+        } else if !instance.healthy || instance.check.is_newcomer() {
             Self::None
         } else if instance.check_state() == Some(CheckState::Pending) {
             Self::Assumed

@@ -18,7 +18,7 @@ impl HealthChecks {
 
     fn report(&mut self, id: TargetId, subject: Subject<'_>, finding: Finding) {
         let Some(probe) = self.probes.get(id).filter(|_| !self.has_older_member()) else { return };
-        let is_from_probe = matches!(finding, Finding::Passed { .. });
+        let is_from_probe = matches!(finding, Finding::Passed { .. } | Finding::NotReady { .. });
         let update = CheckUpdate {
             service: probe.service.clone(),
             client: probe.client.clone(),
@@ -47,6 +47,17 @@ impl HealthChecks {
         }
     }
 
+    /// Reports a failed probe, if the record of a newcomer or a committed failure lacks its revision.
+    pub(super) fn report_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
+        let record = &subject.instance.check;
+        if record.awaits_readiness() && !record.is_known_unready() {
+            self.report(id, subject, Finding::NotReady { revision: check.coverage.revision.clone() });
+        }
+        if !subject.is_healthy() {
+            self.renew_failure(id, subject, check);
+        }
+    }
+
     /// Reports a lasting lack of verdicts, if that lists a newcomer or ends a pass.
     /// A pass outlasts probes that are merely late, so that a busy member changes no list.
     pub(super) fn report_gap(&mut self, now: Millis, id: TargetId, subject: Subject<'_>) {
@@ -55,7 +66,7 @@ impl HealthChecks {
             return;
         };
         let record = &subject.instance.check;
-        let lists_newcomer = record.awaits_readiness() && !probe.has_had_verdict;
+        let lists_newcomer = record.awaits_readiness() && !record.is_known_unready();
         let ends_pass = !record.passed.is_empty() && gap.count > 0;
         if !record.is_unverified && (lists_newcomer || ends_pass) {
             self.report(id, subject, Finding::NoVerdict);
@@ -76,7 +87,10 @@ impl HealthChecks {
             return false;
         }
         let check = self.resolve(subject);
-        self.proposals.set_health(subject, healthy, reason, check.failure_stamp(subject).map(|one| &**one));
+        // The previous release would drop the revision from the row of a persistent instance.
+        let stamp =
+            check.failure_stamp(subject).filter(|_| subject.instance.ephemeral || !self.has_older_member());
+        self.proposals.set_health(subject, healthy, reason, stamp.map(|stamp| &**stamp));
         true
     }
 
@@ -88,7 +102,7 @@ impl HealthChecks {
     }
 
     /// Adds the current revision to the failure of an instance that has failed again.
-    pub(super) fn renew_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
+    fn renew_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
         let stamp = check.failure_stamp(subject);
         let stored = if subject.instance.ephemeral {
             subject.stamp(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default()

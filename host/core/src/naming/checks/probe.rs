@@ -95,8 +95,6 @@ pub(super) struct ProbeTarget {
     pub saved: Option<Box<[u8]>>,
     /// Whether this node checks it, and its latest probe was conclusive.
     pub has_verdict: bool,
-    /// Whether any of its probes here was conclusive.
-    pub has_had_verdict: bool,
     pub gap: Option<Box<VerdictGap>>,
     /// The registration that had yet to pass when its latest probe started.
     pub registration: Option<u64>,
@@ -248,7 +246,6 @@ impl ProbeScheduler {
             fingerprint: 0,
             saved: None,
             has_verdict: false,
-            has_had_verdict: false,
             gap: None,
             registration: None,
             startup_end: OptionalDeadline::default(),

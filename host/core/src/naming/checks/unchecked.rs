@@ -43,7 +43,6 @@ impl HealthChecks {
     pub(super) fn track_gap(&mut self, now: Millis, id: TargetId, verdict: &Verdict) {
         let Some(probe) = self.probes.get_mut(id) else { return };
         probe.has_verdict = verdict.outcome != Outcome::Inconclusive;
-        probe.has_had_verdict |= probe.has_verdict;
         if probe.has_verdict {
             return self.close_gap(id);
         }

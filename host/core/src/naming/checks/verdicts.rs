@@ -228,10 +228,10 @@ impl HealthChecks {
             }
             if has_passed {
                 self.report_pass(id, subject, &check, roles::reported(&verdict).is_some());
-            } else if !verdict.outcome.is_failure() {
+            } else if verdict.outcome.is_failure() {
+                self.report_failure(id, subject, &check);
+            } else {
                 self.report_gap(now, id, subject);
-            } else if !subject.is_healthy() {
-                self.renew_failure(id, subject, &check);
             }
             self.update_witness(id, subject, &check);
             self.update_facts(id, subject, &check, is_healthy);

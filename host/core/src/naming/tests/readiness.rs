@@ -94,6 +94,28 @@ fn readiness_never_empties_a_list() {
 }
 
 #[test]
+fn failing_newcomer_stays_held_back_through_changed_checks_and_lost_connections() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    for kind in ["TCP", "GRPC", "HTTP"] {
+        node.bind(namespace(), Some(readiness(kind)));
+        assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+    }
+    for port in [1, 2] {
+        node.step(|naming, now| naming.retain_connection(now, &connection(port)));
+    }
+    assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+}
+
+#[test]
+fn outage_lets_no_drain_hand_the_service_to_a_newcomer() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    node.run_failing(&[1, 2, 3]);
+    assert!(node.may_drain(&[1]) && !node.may_drain(&[1, 2]));
+}
+
+#[test]
 fn new_binding_and_new_flag_hold_nothing_back() {
     for before in [check("NONE"), check("HTTP")] {
         let mut node = node(before);

@@ -29,7 +29,7 @@ pub(crate) fn of_service(
     let (code, state, advice) = match health.status {
         _ if health.spared.is_some() => (
             Code::ServiceSpared,
-            format!("{}; clients still get them, because none passes the check of their binding", failing()),
+            format!("{}; clients still get them, because none passes their check", failing()),
             format!("{}; if the check is wrong, see `muster check list`", explain()),
         ),
         ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), explain()),
