@@ -1,6 +1,7 @@
 //! Trouble on the node's side that broke a step of a probe, and the rule that keeps it out of verdicts.
 
 use crate::sanitize::one_line;
+use muster_core::facts::ROLE;
 use muster_core::plugin::{Outcome, Verdict};
 
 /// Maximum length of a message, in bytes.
@@ -28,10 +29,11 @@ impl OwnTrouble {
         Self::TlsSetting(format!("the setting {key:?} {problem}"))
     }
 
-    /// Makes a failure inconclusive. A target that passed regardless is healthy.
+    /// Makes a failure inconclusive. A target that passed regardless, or told its role, keeps its verdict.
     pub(crate) fn excuse(&self, verdict: Verdict) -> Verdict {
+        let has_role = verdict.facts.iter().any(|(key, _)| key == ROLE);
         let (code, reason) = match self {
-            _ if verdict.outcome.is_pass() => return verdict,
+            _ if verdict.outcome.is_pass() || has_role => return verdict,
             // With this code, a member gives no second opinion.
             Self::Shortage(reason) => ("plugin.overloaded", reason),
             _ if verdict.outcome == Outcome::Inconclusive => return verdict,
@@ -40,5 +42,20 @@ impl OwnTrouble {
             Self::Resolver(reason) => ("host.resolver-failed", reason),
         };
         Verdict::from_host(Outcome::Inconclusive, code, one_line(reason, MAX_MESSAGE_LEN))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_verdict_with_a_role_is_never_excused() {
+        for trouble in [OwnTrouble::out_of_sockets(), OwnTrouble::Certificate("expired".to_owned())] {
+            let mut verdict = Verdict::from_host(Outcome::FailedNow, "redis.role", "");
+            assert_eq!(trouble.excuse(verdict.clone()).outcome, Outcome::Inconclusive);
+            verdict.facts.push((ROLE.to_owned(), "replica".to_owned()));
+            assert_eq!(trouble.excuse(verdict).outcome, Outcome::FailedNow);
+        }
     }
 }

@@ -136,6 +136,26 @@ fn a_bad_client_certificate_excuses_only_its_own_step() {
 }
 
 #[test]
+fn a_server_that_answers_despite_an_expired_certificate_is_judged_by_its_answer() {
+    let files = TlsFiles::new();
+    files.write("valid.pem", &certificate(&files.issuer, 2020, 2200));
+    files.write("expired.pem", &certificate(&files.issuer, 2020, 2021));
+    let port = free_port();
+    // It asks for a certificate, accepts any, and responds with each line reversed.
+    let mut command = std::process::Command::new("openssl");
+    command.args(["s_server", "-rev", "-verify", "1", "-cert", &files.path("valid.pem")]);
+    command.args(["-accept", &format!("127.0.0.1:{port}")]);
+    let _server = muster_tests::process::Process::start(&mut command, None);
+    eventually(DEADLINE, || TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string()));
+    let node = node_with_secrets(&files, &["ca", "expired"]);
+    for (answer, expected) in [("ba", "passed"), ("ok", "failed")] {
+        let script = format!(r#"let peer = connect(); peer.send("ab\n"); peer.read_line() == "{answer}""#);
+        let checker = with_identity(&json!({"type": "SCRIPT", "script": script}), "expired");
+        wait_for(&node, &register(&node, "127.0.0.1", port, &checker), expected);
+    }
+}
+
+#[test]
 fn status_warns_of_a_client_certificate_until_it_is_renewed() {
     let files = TlsFiles::new();
     let (expiring, key) = issue_expiring(&files.issuer, Duration::from_secs(13 * 86_400));

@@ -154,6 +154,10 @@ struct Wakeup {
 
 impl Wake for Wakeup {
     fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
         let mut state = self.account.state.lock();
         if !self.is_woken.swap(true, Ordering::AcqRel) {
             self.account.activate(&mut state);

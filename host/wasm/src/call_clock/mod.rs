@@ -61,7 +61,8 @@ pub(crate) async fn run<F: Future>(
             if let Poll::Ready(output) = account.work(|| task.poll(call.as_mut())) {
                 return Poll::Ready(Some(output));
             }
-            let due = account.state.lock().alarm_due();
+            // No alarm precedes the first timer, before which most calls end.
+            let due = heartbeat.as_ref().and_then(|_| account.state.lock().alarm_due());
             if let Some(due) = due.filter(|due| *due < timer.deadline()) {
                 timer.as_mut().reset(due);
             }

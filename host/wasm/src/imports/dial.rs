@@ -144,6 +144,7 @@ pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duratio
         call.notes.trouble = is_local_shortage(error).then(OwnTrouble::out_of_sockets);
     })?;
     call.scope.note_reached(peer);
+    call.notes.note_request();
     Ok(stream)
 }
 
@@ -310,28 +311,30 @@ pub(crate) async fn read(
     }
     let mut bytes = Vec::with_capacity(usize::try_from(capacity).unwrap_or(usize::MAX));
     let read = match &mut connection.stream {
-        TargetStream::Plain(stream) => call.wait(stream.read_buf(&mut bytes)).await,
+        TargetStream::Plain(stream) => {
+            let read = call.wait(stream.read_buf(&mut bytes)).await;
+            call.notes.note_read(&bytes);
+            read
+        }
         TargetStream::Tls(stream, handshake) => {
             let read = call.wait(stream.read_buf(&mut bytes)).await;
+            call.notes.note_read(&bytes);
             if let Some(identity) = &handshake.identity {
                 match read {
-                    Ok(_) => identity.observe_response(&bytes),
+                    Ok(0) => {}
+                    Ok(_) => identity.observe_data(&bytes),
                     Err(_) => identity.observe_failure(stream),
                 }
                 call.notes.note_identity(identity);
             }
             // With TLS 1.3, a server rejects the client certificate only now, if it reports it at all.
             if let Some(reason) = handshake.explain_read(&read) {
-                call.notes.note_hangup();
                 return Err(tls_error(&reason));
             }
             read
         }
         TargetStream::Broken | TargetStream::Replayed => return Err(DialError::Closed),
     };
-    if bytes.is_empty() {
-        call.notes.note_hangup();
-    }
     match read {
         Ok(count) => {
             // `with_capacity` may have rounded up.
@@ -350,6 +353,7 @@ pub(crate) async fn write(
     bytes: &[u8],
 ) -> Result<(), DialError> {
     call.charge_traffic(bytes.len() as u64).ok_or(DialError::Denied)?;
+    call.notes.note_request();
     let written = match &mut connection.stream {
         TargetStream::Plain(stream) => call.wait(stream.write_all(bytes)).await,
         TargetStream::Tls(stream, handshake) => {
@@ -405,12 +409,15 @@ async fn encrypt(
 ) -> Result<Option<String>, DialError> {
     match std::mem::replace(&mut connection.stream, TargetStream::Broken) {
         TargetStream::Plain(stream) => {
+            call.notes.note_request();
             let connected = call.wait(handshake.connect_on_task(stream)).await;
             if connected.is_err() {
                 call.notes.note_hangup();
             }
-            if let Some(identity) = &handshake.identity {
-                call.notes.note_identity(identity);
+            match &handshake.identity {
+                Some(identity) if connected.is_err() => call.notes.note_identity(identity),
+                Some(identity) => call.notes.certificate_expiry = identity.not_after(),
+                None => {}
             }
             let stream = connected.map_err(|reason| tls_error(&reason))?;
             let negotiated = stream.get_ref().1.alpn_protocol();

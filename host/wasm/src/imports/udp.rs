@@ -123,6 +123,7 @@ async fn receive(
     };
     let (datagram, sender) = received.map_err(|error| step_error(call, error))?;
     call.scope.note_reached(sender);
+    call.notes.note_answer();
     call.charge_traffic(datagram.len() as u64).ok_or(DialError::Denied)?;
     Ok(datagram)
 }

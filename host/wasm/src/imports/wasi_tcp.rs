@@ -46,10 +46,19 @@ impl HostTcpSocket for GuestState {
         self.sockets().start_listen(this).await
     }
 
+    fn finish_connect(
+        &mut self,
+        this: Socket,
+    ) -> SocketResult<(Resource<DynInputStream>, Resource<DynOutputStream>)> {
+        let streams = HostTcpSocket::finish_connect(&mut self.sockets(), this)?;
+        // The host does not see the reads, so the connection stands for the answer.
+        self.call.notes.note_answer();
+        Ok(streams)
+    }
+
     forward! {
         finish_bind() -> SocketResult<()>;
         start_connect(network: Resource<Network>, address: IpSocketAddress) -> SocketResult<()>;
-        finish_connect() -> SocketResult<(Resource<DynInputStream>, Resource<DynOutputStream>)>;
         finish_listen() -> SocketResult<()>;
         accept() -> SocketResult<(Socket, Resource<DynInputStream>, Resource<DynOutputStream>)>;
         local_address() -> SocketResult<IpSocketAddress>;

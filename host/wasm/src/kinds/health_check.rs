@@ -232,7 +232,7 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         report = call::call(plugin, request(plugin, &call, is_test), &call).await;
     }
     if let Some(not_after) = report.notes.certificate_expiry.filter(|_| !is_test) {
-        plugin.certificates.record(Instant::now(), &call.target, not_after);
+        plugin.certificates.record(Instant::now(), call.address, &call.target, not_after);
     }
     let is_shareable = is_shareable(plugin, &report);
     let result = match report.result {

@@ -226,6 +226,7 @@ impl CallState {
     /// Performs a request, and notes if the node caused its failure.
     async fn exchange(&mut self, prepared: PreparedRequest, detail: ResponseDetail) -> FetchResult {
         let identity = prepared.destination.tls.as_ref().and_then(|tls| tls.identity.clone());
+        self.notes.note_request();
         let result = self.transfer(prepared, detail).await;
         match &result {
             Err(SecureError::Failed(FetchError::Denied)) => {
@@ -233,12 +234,10 @@ impl CallState {
             }
             Err(SecureError::Failed(FetchError::BadResponse(_) | FetchError::Tls(_)))
             | Ok(Response { status: 408, .. }) => self.notes.note_hangup(),
+            Ok(_) if !self.on_endpoint => self.notes.note_answer(),
             _ => {}
         }
-        let may_be_rejection = match &result {
-            Ok(response) => matches!(response.status, 400 | 401 | 403 | 495 | 496),
-            Err(error) => !matches!(error, SecureError::Failed(FetchError::TimedOut)),
-        };
+        let may_be_rejection = !matches!(result, Err(SecureError::Failed(FetchError::TimedOut)));
         match identity {
             Some(identity) if may_be_rejection => self.notes.note_identity(&identity),
             Some(identity) => self.notes.certificate_expiry = identity.not_after(),

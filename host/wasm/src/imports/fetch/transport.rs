@@ -37,6 +37,8 @@ pub(super) async fn with_deadline<T>(
     deadline: Option<Instant>,
     future: impl Future<Output = T>,
 ) -> Result<T, FetchError> {
+    // Passed by reference, because each function that owns the large future holds another copy.
+    let future = std::pin::pin!(future);
     match deadline {
         None => Ok(future.await),
         Some(deadline) => call_clock::timeout_at(deadline, future).await.map_err(|_| FetchError::TimedOut),
@@ -180,13 +182,16 @@ async fn collect(
     let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
     let mut body = Vec::new();
     let mut cut = false;
+    if let Some(identity) = identity {
+        identity.observe_status(head.status.as_u16());
+    }
     // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
     let mut remaining = max_body.unwrap_or(MAX_DRAINED_BYTES);
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
         let Ok(data) = frame.into_data() else { continue };
         if let Some(identity) = identity.filter(|_| head.status.is_client_error()) {
-            identity.observe_response(&data);
+            identity.observe_error_page(&data);
         }
         let taken = &data[..data.len().min(remaining)];
         if max_body.is_some() {

@@ -18,6 +18,8 @@ use x509_cert::der::Decode as _;
 const NGINX_REJECTION: &[u8] = b"<title>400 The SSL certificate error</title>";
 /// Number of bytes of a response that are searched for it.
 const MAX_INSPECTED_BYTES: usize = 1 << 10;
+/// The statuses with which HTTP servers refuse a certificate after the handshake.
+const REJECTION_STATUSES: [u16; 5] = [400, 401, 403, 495, 496];
 
 tokio::task_local! {
     /// The identity of the running handshake. Resumption needs one resolver for all connections.
@@ -57,9 +59,11 @@ impl Validity {
 pub(crate) struct ClientIdentity {
     setting: String,
     validity: Option<Validity>,
-    /// Whether the server got the certificate. If not, it cannot be the cause of anything.
+    /// Whether the server may have the certificate. If not, it cannot be the cause of anything.
     is_presented: AtomicBool,
-    /// Set if it was not valid when the server got it.
+    /// Whether the server has responded after the handshake.
+    is_answered: AtomicBool,
+    /// Set if it was not valid when the server asked for it in this handshake.
     invalidity: OnceLock<String>,
     rejection: OnceLock<String>,
 }
@@ -70,6 +74,7 @@ impl ClientIdentity {
             setting,
             validity,
             is_presented: false.into(),
+            is_answered: false.into(),
             invalidity: OnceLock::new(),
             rejection: OnceLock::new(),
         })
@@ -79,9 +84,12 @@ impl ClientIdentity {
         self.validity.map(|validity| validity.not_after)
     }
 
-    /// Returns what is wrong with the certificate that the server got. An invalid one needs no evidence of
-    /// a rejection, because many servers just close the connection, or respond in their own protocol.
+    /// Returns why the server has refused the certificate. Until the server responds, an invalid one needs no
+    /// evidence of a rejection, because many servers just close the connection.
     pub(crate) fn trouble(&self) -> Option<OwnTrouble> {
+        if self.is_answered.load(Ordering::Relaxed) && self.rejection.get().is_none() {
+            return None;
+        }
         let problem = self.invalidity.get().or_else(|| self.rejection.get())?;
         let setting = &self.setting;
         Some(OwnTrouble::Certificate(format!("the client certificate in the setting {setting:?} {problem}")))
@@ -93,9 +101,10 @@ impl ClientIdentity {
     ) -> io::Result<TlsStream<TcpStream>> {
         let result = HANDSHAKE.scope(Arc::clone(self), handshake).await;
         match &result {
-            // The server remembers the certificate of the session.
+            // The server may never have asked for the certificate, so only an explicit rejection counts.
             Ok(stream) if stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed) => {
                 self.is_presented.store(true, Ordering::Relaxed);
+                return result;
             }
             Ok(_) => {}
             Err(error) => match error.get_ref().and_then(|cause| cause.downcast_ref()) {
@@ -124,7 +133,17 @@ impl ClientIdentity {
         }
     }
 
-    pub(crate) fn observe_response(&self, bytes: &[u8]) {
+    /// Observes bytes of an unknown protocol.
+    pub(crate) fn observe_data(&self, bytes: &[u8]) {
+        self.is_answered.store(true, Ordering::Relaxed);
+        self.observe_error_page(bytes);
+    }
+
+    pub(crate) fn observe_status(&self, status: u16) {
+        self.is_answered.store(!REJECTION_STATUSES.contains(&status), Ordering::Relaxed);
+    }
+
+    pub(crate) fn observe_error_page(&self, bytes: &[u8]) {
         let start = &bytes[..bytes.len().min(MAX_INSPECTED_BYTES)];
         if start.windows(NGINX_REJECTION.len()).any(|window| window == NGINX_REJECTION) {
             self.note_rejection("status 400");
