@@ -136,6 +136,27 @@ fn a_bad_client_certificate_excuses_only_its_own_step() {
 }
 
 #[test]
+fn a_server_that_rejects_its_own_session_tickets_passes_every_probe() {
+    let files = TlsFiles::new();
+    files.write("valid.pem", &certificate(&files.issuer, 2020, 2200));
+    files.write("password.pem", PASSWORD);
+    let port = free_port();
+    let [pem, ca] = ["valid.pem", "ca.pem"].map(|name| files.path(name));
+    let tls = ["--tls-cert-file", &pem, "--tls-key-file", &pem, "--tls-ca-cert-file", &ca];
+    let _redis =
+        Redis::start(&[&tls[..], &["--tls-session-caching", "no", "--tls-port", &port.to_string()]].concat());
+    let node = node_with_secrets(&files, &["ca", "valid", "password"]);
+    let checker = with_identity(&json!({"type": "REDIS", "password": "secret:password"}), "valid");
+    let instance = register(&node, "127.0.0.1", port, &checker);
+    wait_for(&node, &instance, "passed");
+    eventually(DEADLINE, || {
+        let probe = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data()["probe"].clone();
+        assert!(!probe.to_string().contains("redis.tls"), "{probe}");
+        ensure(probe["runs"].as_u64() > Some(4), || probe.to_string())
+    });
+}
+
+#[test]
 fn a_server_that_answers_despite_an_expired_certificate_is_judged_by_its_answer() {
     let files = TlsFiles::new();
     files.write("valid.pem", &certificate(&files.issuer, 2020, 2200));

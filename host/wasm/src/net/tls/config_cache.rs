@@ -154,8 +154,9 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Tls
     let protocols = cache_key.protocols.iter().filter(sendable).take(MAX_PROTOCOLS);
     config.alpn_protocols = protocols.map(|name| name.as_bytes().to_vec()).collect();
     config.client_auth_cert_resolver = Arc::new(ObservedResolver(config.client_auth_cert_resolver));
-    if validity.and_then(Validity::problem).is_some() {
-        // Only a full handshake shows whether the server asks for the certificate.
+    if !cache_key.certificate.is_empty() {
+        // Only a full handshake shows whether the server asks for the certificate and accepts it. Some
+        // servers that ask for one also abort a handshake that offers their own session ticket.
         config.resumption = Resumption::disabled();
     }
     Ok(TlsConfig { client: Arc::new(config), validity })

@@ -6,7 +6,7 @@ use muster_core::Millis;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::sign::CertifiedKey;
-use rustls::{AlertDescription as Alert, Error, HandshakeKind, SignatureScheme};
+use rustls::{AlertDescription as Alert, Error, SignatureScheme};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,7 +22,7 @@ const MAX_INSPECTED_BYTES: usize = 1 << 10;
 const REJECTION_STATUSES: [u16; 5] = [400, 401, 403, 495, 496];
 
 tokio::task_local! {
-    /// The identity of the running handshake. Resumption needs one resolver for all connections.
+    /// The identity of the running handshake. A cached configuration has one resolver for all connections.
     static HANDSHAKE: Arc<ClientIdentity>;
 }
 
@@ -45,7 +45,7 @@ impl Validity {
     }
 
     /// Says why the chain is not valid now.
-    pub(super) fn problem(self) -> Option<String> {
+    fn problem(self) -> Option<String> {
         let now = Millis::from_secs(UnixTime::now().as_secs());
         let date = |time| format_utc(time, "%F %T UTC");
         if now >= self.not_after {
@@ -100,19 +100,11 @@ impl ClientIdentity {
         handshake: impl Future<Output = io::Result<TlsStream<TcpStream>>>,
     ) -> io::Result<TlsStream<TcpStream>> {
         let result = HANDSHAKE.scope(Arc::clone(self), handshake).await;
-        match &result {
-            // The server may never have asked for the certificate, so only an explicit rejection counts.
-            Ok(stream) if stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed) => {
-                self.is_presented.store(true, Ordering::Relaxed);
-                return result;
-            }
-            Ok(_) => {}
-            Err(error) => match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-                Some(Error::AlertReceived(alert)) => self.observe_alert(*alert),
-                // This side ended the handshake, for example because of the server's own certificate.
-                Some(_) => return result,
-                None => {}
-            },
+        match result.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref()) {
+            Some(Error::AlertReceived(alert)) => self.observe_alert(*alert),
+            // This side ended the handshake, for example because of the server's own certificate.
+            Some(_) => return result,
+            None => {}
         }
         if self.is_presented.load(Ordering::Relaxed)
             && let Some(problem) = self.validity.and_then(Validity::problem)
