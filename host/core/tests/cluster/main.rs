@@ -187,7 +187,8 @@ fn assert_detects(invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> Fau
         let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
         panic.downcast_ref::<String>().cloned()
     });
-    let (expected, mut seen) = (format!("{invariant:?} is broken"), Vec::new());
+    let expected = format!("{invariant:?} is broken");
+    let mut seen = Vec::new();
     let is_found = messages.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&expected));
     assert!(is_found, "{fault:?} does not break {invariant:?}: {seen:?}");
 }
