@@ -290,9 +290,9 @@ impl ServiceSnapshot {
 /// The reason to believe that an instance works, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
-    /// It is a newcomer that has never passed, or fails a check that it has never passed.
+    /// It has never passed, and fails or is a newcomer.
     None,
-    /// It fails, but has passed the same check before.
+    /// It fails, but has passed before. Any revision counts, because operators change checks during outages.
     Lapsed,
     /// It was in service before its check or its registration changed.
     Assumed,
@@ -302,7 +302,7 @@ enum Evidence {
 
 impl Evidence {
     fn of(instance: &Instance) -> Self {
-        if !instance.healthy && instance.check.has_current_pass() {
+        if !instance.healthy && !instance.check.passed.is_empty() {
             Self::Lapsed
         } else if !instance.healthy || instance.check.is_newcomer() {
             Self::None
@@ -320,7 +320,7 @@ pub struct Replacements(BTreeMap<(String, Evidence), usize>);
 
 impl Replacements {
     /// Returns the number of instances that replace `drained`: they have its protocol, and are at least as
-    /// likely to work. So a deployment can go on under a check that no instance passes.
+    /// likely to work. So a service that has never passed its check can still be deployed.
     pub fn count_for(&self, drained: &Instance) -> usize {
         let has_passed = drained.healthy && !drained.check.passed.is_empty();
         let needed = if has_passed { Evidence::Confirmed } else { Evidence::of(drained) };

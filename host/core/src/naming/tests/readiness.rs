@@ -111,7 +111,20 @@ fn failing_newcomer_stays_held_back_through_changed_checks_and_lost_connections(
 fn outage_lets_no_drain_hand_the_service_to_a_newcomer() {
     let mut node = node(readiness("HTTP"));
     node.publish(3, vec![at(3)]);
-    node.run_failing(&[1, 2, 3]);
+    for kind in ["HTTP", "TCP", "GRPC"] {
+        node.bind(namespace(), Some(readiness(kind)));
+        node.run_failing(&[1, 2, 3]);
+        assert!(node.may_drain(&[1]) && !node.may_drain(&[1, 2]));
+    }
+}
+
+#[test]
+fn service_that_has_never_passed_can_be_drained_down_to_one_instance() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(namespace(), Some(readiness("WRONG")));
+    node.publish(1, vec![at(1)]);
+    node.run_past_startup(&[1]);
+    node.publish(2, vec![at(2)]);
     assert!(node.may_drain(&[1]) && !node.may_drain(&[1, 2]));
 }
 
@@ -195,7 +208,7 @@ fn deployment_under_a_wrong_check_and_its_undo_keep_the_load_spread() {
     node.publish(3, vec![at(3)]);
     assert_eq!(node.run_past_startup(&[1, 2, 3]), [[1, 2, 3]]);
     node.publish(4, vec![at(4)]);
-    assert!(node.may_drain(&[1, 2]));
+    assert!(node.may_drain(&[1, 3]));
     node.bind(namespace(), Some(readiness("HTTP")));
     assert_eq!(node.run_failing(&[]), [[1, 2, 3, 4]]);
 }
