@@ -130,6 +130,10 @@ impl World {
     }
 
     fn assert_newcomers_held_back(&self, node: usize) {
+        // Distro may bring a failed probe of a changed binding before Raft brings that binding.
+        if self.bindings_at(node) < self.fleet.bindings.len() {
+            return;
+        }
         let Some(list) = self.fleet_list(node) else { return };
         let origins = self.origins_at(node);
         if !list.instances.iter().any(|one| is_passing(one) && one.enabled && !origins.is_departing(one)) {
