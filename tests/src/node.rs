@@ -218,7 +218,7 @@ impl Node {
 
     /// Suspends the process (`SIGSTOP`) while `action` runs.
     pub fn pause_while(&self, action: impl FnOnce()) {
-        self.process.signal("STOP");
+        self.process.suspend();
         action();
         self.process.signal("CONT");
     }

@@ -14,6 +14,7 @@ pub const TARGETS: &str = "MUSTER_HEALTH__TARGETS";
 
 /// Lines of each process's output that a failed test shows.
 const LINES_ON_FAILURE: usize = 10;
+const SUSPEND_DEADLINE: Duration = Duration::from_secs(60);
 
 /// Restricts the health checks of any node that `command` starts to loopback. An existing [`TARGETS`] value
 /// may narrow this further.
@@ -176,6 +177,21 @@ impl Process {
     pub fn signal(&self, name: &str) {
         let sent = Command::new("kill").args(["-s", name, &self.id().to_string()]).status();
         assert!(sent.is_ok_and(|s| s.success()), "kill -s {name} {}", self.id());
+    }
+
+    /// Sends `STOP`, and waits until it has taken effect. On a busy machine, threads run on for a while.
+    ///
+    /// # Panics
+    /// On timeout.
+    #[track_caller]
+    pub fn suspend(&self) {
+        self.signal("STOP");
+        eventually(SUSPEND_DEADLINE, || {
+            let threads = std::fs::read_dir(format!("/proc/{}/task", self.id()));
+            let threads = threads.map_err(|error| error.to_string())?.flatten();
+            let mut states = threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("status")));
+            states.try_for_each(|state| ensure(state.contains("State:\tT"), || state))
+        });
     }
 
     /// Waits for the process to exit.
