@@ -110,7 +110,7 @@ pub fn describe_refusals(refusals: &[DrainRefusal]) -> String {
     services.extend((omitted > 0).then(|| format!("and {omitted} more")));
     format!(
         "these services would have no healthy instance left: {}. Start others and wait for them with \
-         `muster instance wait`, or pass --force",
+         `muster instance wait`, correct their check if it is wrong, or pass --force",
         services.join(", ")
     )
 }
