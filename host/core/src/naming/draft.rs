@@ -1,12 +1,12 @@
 //! Incremental construction of a service's next instance list.
 //!
-//! A change costs the same in a service of any size, with any overlays. The list is rebuilt only when the
-//! change alone does not determine the result.
+//! A change costs the same in a service of any size, with any overlays. The other publications are read only
+//! when the change alone does not determine the result.
 
 use super::instances::InstanceList;
 use crate::facts;
 use crate::instance::{Instance, Overlay};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A service's overlays, by [`Instance::metadata_id`].
@@ -56,29 +56,26 @@ impl ListDraft {
             .is_some_and(|all| instances.iter().any(|one| all.get(one.sort_key()).is_some()))
     }
 
-    /// Lists the instances `ids` with their current overlays. Returns `false` unless exactly one client
-    /// publishes each; the draft must then be rebuilt.
-    pub(super) fn apply_overlays<'a>(
+    /// Builds the entries at the keys of `changed` again, from instances in order of precedence.
+    pub(super) fn repair<'a>(
         &mut self,
-        ids: &[String],
-        mut published: impl Iterator<Item = &'a Arc<Instance>>,
+        changed: &InstanceList,
+        published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: Option<&Overlays>,
-    ) -> bool {
-        let listed: Option<Vec<_>> = ids.iter().map(|id| self.instances.get_by_id(id).cloned()).collect();
-        let Some(listed) = listed.filter(|listed| !self.is_contested(listed)) else { return false };
-        let mut keys: BTreeSet<_> = listed.iter().map(|instance| instance.sort_key()).collect();
-        while !keys.is_empty() {
-            let Some(instance) = published.find(|&one| keys.remove(&one.sort_key())) else { return false };
-            let new = with_overlay(overlays, instance);
-            self.dependents += usize::from(is_dependent(&new));
-            let old = self.instances.put(instance.sort_key(), Some(new));
-            self.dependents -= usize::from(old.as_deref().is_some_and(is_dependent));
+    ) {
+        let part = Self::build(published.filter(|one| changed.get(one.sort_key()).is_some()), overlays);
+        let now_contested = part.contested.unwrap_or_default();
+        let mut contested = self.contested.take().unwrap_or_default();
+        for key in changed.iter().map(|instance| instance.sort_key()) {
+            self.instances.put(key, part.instances.get(key).cloned());
+            contested.put(key, now_contested.get(key).cloned());
         }
-        true
+        self.contested = (!contested.is_empty()).then_some(contested);
+        self.dependents = self.instances.iter().filter(|instance| is_dependent(instance)).count();
     }
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
-    /// rebuilt.
+    /// repaired.
     pub(super) fn apply_change(
         &mut self,
         removed: &[Arc<Instance>],
@@ -127,26 +124,26 @@ mod tests {
             for (client, new) in steps {
                 let removed = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
                 let rebuilt = ListDraft::build(clients.iter().flatten(), Some(&overlays));
-                if draft.apply_change(&removed, &clients[client], Some(&overlays)) {
-                    prop_assert_eq!(&draft.instances, &rebuilt.instances);
-                } else {
-                    draft = rebuilt;
+                if !draft.apply_change(&removed, &clients[client], Some(&overlays)) {
+                    let (changed, _) = InstanceList::deduplicate([removed, clients[client].clone()].concat());
+                    draft.repair(&changed, clients.iter().flatten(), Some(&overlays));
                 }
+                prop_assert_eq!(&draft.instances, &rebuilt.instances);
+                prop_assert_eq!(&draft.contested, &rebuilt.contested);
             }
         }
     }
 
     #[test]
-    fn changed_overlay_needs_a_rebuild_only_for_a_contested_or_absent_instance() {
+    fn a_repair_applies_a_changed_overlay_and_keeps_the_other_entries() {
         let all = [(1, 0), (1, 1), (2, 0)].map(at);
-        let id = |port| [at((port, 0)).metadata_id()];
-        let mut draft = ListDraft::build(all.iter(), None);
-        for overlays in [Some(&disabling(2)), None] {
-            assert!(draft.apply_overlays(&id(2), all.iter(), overlays));
-            assert_eq!(draft.instances, ListDraft::build(all.iter(), overlays).instances);
-        }
-        assert!(!draft.apply_overlays(&id(1), all.iter(), None));
-        assert!(!draft.apply_overlays(&id(3), all.iter(), None));
+        let mut overlays = disabling(2);
+        let mut draft = ListDraft::build(all.iter(), Some(&overlays));
+        let other = draft.instances.get(all[2].sort_key()).unwrap().clone();
+        overlays.extend(disabling(1));
+        draft.repair(&[all[0].clone()].into_iter().collect(), all.iter(), Some(&overlays));
+        assert_eq!(draft.instances, ListDraft::build(all.iter(), Some(&overlays)).instances);
+        assert!(Arc::ptr_eq(&other, draft.instances.get(other.sort_key()).unwrap()));
     }
 
     #[test]

@@ -236,7 +236,7 @@ impl Naming {
     fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
-        self.registry.apply_overlay_changes(service);
+        self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
         let snapshot = self.registry.list(service, self.checks.masks(service)).map(|instances| {
             let notes = self.checks.review_list(self.registry.view(service), &instances);

@@ -1,7 +1,7 @@
 //! Publications and subscriptions, indexed by service and by client.
 
-mod overlays;
 mod records;
+mod repairs;
 
 use super::client_map::{ClientMap, shrink};
 use super::draft::{ListDraft, Overlays};
@@ -183,8 +183,9 @@ pub(super) struct ServiceEntry {
     /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
-    /// `None` if the next list must be rebuilt.
+    /// `None` if the next list must be repaired or rebuilt.
     draft: Option<ListDraft>,
+    outdated: Option<Box<repairs::OutdatedDraft>>,
 }
 
 impl ServiceEntry {
@@ -381,6 +382,7 @@ impl Registry {
                 ever_published: false,
                 snapshot: None,
                 draft: None,
+                outdated: None,
             })
         })
     }
@@ -395,7 +397,7 @@ impl Registry {
     /// Forces a rebuild of the service's list, after its last-known instances changed.
     pub(super) fn invalidate_draft(&mut self, key: &ServiceKey) {
         if let Some(service) = self.services.get_mut(key) {
-            service.draft = None;
+            service.discard_draft();
         }
     }
 
@@ -450,7 +452,9 @@ impl Registry {
         let latest_first = self.latest_first.clone();
         let service = self.service(now, key, ephemeral);
         // Last-known instances are not listed in a persistent service.
-        service.draft.take_if(|_| had_last_known && !ephemeral);
+        if had_last_known && !ephemeral {
+            service.discard_draft();
+        }
         service.ever_published = true;
         let was_empty = service.publications.is_empty();
         if let Some(other) = service.instances().next().or(latest_first.as_ref()) {
@@ -519,7 +523,9 @@ impl Registry {
     /// Replaces a client's instances in the draft.
     fn update_draft(&mut self, key: &ServiceKey, removed: &[Arc<Instance>], new: &[Arc<Instance>]) {
         let (Some(service), overlays) = (self.services.get_mut(key), self.overlays.get(key)) else { return };
-        service.draft.take_if(|draft| !draft.apply_change(removed, new, overlays));
+        if !service.draft.as_mut().is_some_and(|draft| draft.apply_change(removed, new, overlays)) {
+            service.outdate(removed.iter().chain(new));
+        }
         let Some(overlays) = overlays else { return };
         for (instances, is_present) in [(removed, false), (new, true)] {
             for id in
@@ -530,12 +536,15 @@ impl Registry {
         }
     }
 
-    /// Sets the precedence of a publication. Returns whether that may change the list, which is then rebuilt.
+    /// Sets the precedence of a publication. Returns whether that may change the list.
     pub(super) fn set_precedence(&mut self, id: &ClientId, key: &ServiceKey, precedence: u64) -> bool {
         let Some(service) = self.services.get_mut(key) else { return false };
         let Some(publication) = service.publications.get_mut(id) else { return false };
         publication.precedence = precedence;
-        service.draft.take_if(|draft| draft.is_contested(&publication.instances));
+        if service.draft.as_ref().is_none_or(|draft| draft.is_contested(&publication.instances)) {
+            let instances = publication.instances.clone();
+            service.outdate(instances.iter());
+        }
         service.draft.is_none()
     }
 

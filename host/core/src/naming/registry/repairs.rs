@@ -1,0 +1,79 @@
+//! Lists single instances again, after a change of their overlay or of one of their several clients.
+//!
+//! In an outage, both happen to many instances. A rebuild for each would take most of the CPU.
+
+use super::{Registry, ServiceEntry};
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::naming::draft::ListDraft;
+use crate::naming::instances::InstanceList;
+use std::sync::Arc;
+
+/// A draft that is right except at the keys of `changed`.
+#[derive(Debug)]
+pub(super) struct OutdatedDraft {
+    draft: ListDraft,
+    changed: InstanceList,
+}
+
+impl ServiceEntry {
+    /// Sets the draft aside until [`Registry::repair_draft`] has listed `changed` again.
+    pub(super) fn outdate<'a>(&mut self, changed: impl IntoIterator<Item = &'a Arc<Instance>>) {
+        if let Some(draft) = self.draft.take() {
+            self.outdated = Some(Box::new(OutdatedDraft { draft, changed: InstanceList::default() }));
+        }
+        let Some(outdated) = &mut self.outdated else { return };
+        for instance in changed {
+            outdated.changed.put(instance.sort_key(), Some(instance.clone()));
+        }
+    }
+
+    /// Forces a rebuild of the whole list.
+    pub(super) fn discard_draft(&mut self) {
+        self.draft = None;
+        self.outdated = None;
+    }
+
+    fn outdate_overlay(&mut self, id: &str) {
+        let draft = self.draft.as_ref().or(self.outdated.as_ref().map(|outdated| &outdated.draft));
+        match draft.and_then(|draft| draft.instances.get_by_id(id)).cloned() {
+            Some(listed) => self.outdate([&listed]),
+            // A rebuild finds out whether the overlay is an orphan.
+            None => self.discard_draft(),
+        }
+    }
+}
+
+impl Registry {
+    /// Notes that the overlay `id` changes in this step.
+    pub(in crate::naming) fn note_overlay_change(&mut self, key: &ServiceKey, id: &str) {
+        if self.services.get(key).is_some_and(|one| one.draft.is_some() || one.outdated.is_some()) {
+            self.changed_overlays.entry(key.clone()).or_default().push(id.to_owned());
+        }
+    }
+
+    /// Brings the draft up to date, unless it has to be rebuilt.
+    pub(in crate::naming) fn repair_draft(&mut self, key: &ServiceKey) {
+        let ids = self.changed_overlays.remove(key).unwrap_or_default();
+        let Some(service) = self.services.get_mut(key) else { return };
+        for id in &ids {
+            service.outdate_overlay(id);
+        }
+        let Some(outdated) = service.outdated.take() else { return };
+        let OutdatedDraft { mut draft, changed } = *outdated;
+        let overlays = self.overlays.get(key);
+        let is_changed = |instance: &Arc<Instance>| changed.get(instance.sort_key()).is_some();
+        let mut publications: Vec<_> =
+            service.publications.iter().filter(|(_, one)| one.instances.iter().any(is_changed)).collect();
+        publications.sort_unstable_by_key(|(client, publication)| publication.rank(client));
+        let published = publications.into_iter().flat_map(|(_, publication)| publication.instances.iter());
+        let last_known = self.last_known.instances(key).filter(|_| service.ephemeral);
+        draft.repair(&changed, published.chain(last_known), overlays);
+
+        let presence = self.overlay_presence.entry(key.clone()).or_default();
+        let is_listed = |instance: &Instance| draft.instances.get(instance.sort_key()).is_some();
+        presence.extend(changed.iter().map(|instance| (instance.metadata_id(), is_listed(instance))));
+        presence.retain(|id, _| overlays.is_some_and(|overlays| overlays.contains_key(id)));
+        service.draft = Some(draft);
+    }
+}
