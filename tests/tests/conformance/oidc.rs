@@ -235,6 +235,32 @@ fn a_logout_points_out_the_keys_and_proposals_that_remain() {
 }
 
 #[test]
+fn a_logout_names_the_local_users_whose_password_the_person_chose() {
+    let site = Site::start();
+    run_cli(&site.node, &["access", "user", "promote", "oidc-group:dev"]);
+    let leaver = site.log_in(dana());
+    let colleague = site.log_in(Identity::new("lee", &["dev"]));
+    for (login, method, query) in [
+        (&leaver, "POST", "created&password=first-password"),
+        (&leaver, "POST", "secured&password=first-password"),
+        (&colleague, "PUT", "secured&newPassword=second-password"),
+        (&leaver, "POST", "removed&password=first-password"),
+        (&colleague, "DELETE", "removed"),
+        (&colleague, "POST", "unrelated&password=first-password"),
+        (&colleague, "POST", "reset&password=first-password"),
+        (&leaver, "PUT", "reset&newPassword=second-password"),
+    ] {
+        site.send(login, method, &format!("/nacos/v3/auth/user?username={query}")).data();
+    }
+    let (_, output) =
+        Process::start(&mut cli(&site.node, &["access", "logout", "oidc:dana"]), None).finish(DEADLINE);
+    let warnings = output.split("oidc:dana has created the local user ").skip(1);
+    let named: Vec<_> = warnings.filter_map(|rest| rest.split(' ').next()).collect();
+    assert_eq!(named, ["reset", "created"], "{output}");
+    assert!(!output.contains("does not show"), "{output}");
+}
+
+#[test]
 fn user_info_may_verify_an_address() {
     let site = Site::with("name-claim = 'email'\n");
     let mut identity = dana().claim("email", "dana@corp.example");

@@ -7,7 +7,7 @@ use muster_api::access::{AuditEntry, ListAuditEntries};
 use serde_json::Value;
 
 /// Number of entries per request.
-const PAGE_SIZE: usize = 500;
+pub(super) const PAGE_SIZE: usize = 500;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AuditArgs {
