@@ -30,8 +30,10 @@ pub const READINESS_TIMEOUT: u32 = 3_000;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("metadata {key}: must be a whole number from {} to {}", .range.start(), .range.end())]
 pub struct InvalidTiming {
-    key: &'static str,
-    range: RangeInclusive<u32>,
+    /// The metadata key.
+    pub key: &'static str,
+    /// The allowed values.
+    pub range: RangeInclusive<u32>,
 }
 
 fn read(metadata: &Metadata, (key, range): &Key) -> Option<u32> {
@@ -62,6 +64,11 @@ pub fn values(metadata: &Metadata) -> [Option<u32>; 4] {
 pub(crate) fn with_readiness_defaults(metadata: &Metadata) -> Metadata {
     let defaults = to_metadata([Some(READINESS_INTERVAL), Some(READINESS_TIMEOUT), None, None]);
     defaults.iter().chain(metadata.iter()).collect()
+}
+
+/// Replaces the parameters for which `--readiness` has its own defaults.
+pub fn apply_readiness_defaults(profile: &mut CheckProfile) {
+    apply(&with_readiness_defaults(&Metadata::default()), profile, &mut []);
 }
 
 /// Returns the interval that `metadata` sets.

@@ -58,7 +58,16 @@ types! {
     }
 
     /// List the health checks with the descriptions of their settings.
-    pub struct ListCheckTypes {}
+    pub struct ListCheckTypes {
+        pub namespace_id: Option<String>,
+        pub group_name: Option<String>,
+        /// The service whose rules give `defaultTiming`. Without it, only the rules for all services apply.
+        pub service_name: Option<String>,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+        /// Gives the `defaultTiming` of a binding with `readiness`.
+        pub readiness: Option<bool>,
+    }
 
     pub struct CheckType {
         pub name: String,
@@ -66,6 +75,18 @@ types! {
         pub settings: Vec<PluginSetting>,
         /// The keys of the settings that the caller may not use, because they need an administrator.
         pub forbidden: Vec<String>,
+        /// Absent before release 0.7.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub default_timing: Option<DefaultCheckTiming>,
+    }
+
+    /// The timing of a check that does not set its own.
+    pub struct DefaultCheckTiming {
+        pub min_interval_millis: u64,
+        pub max_interval_millis: u64,
+        pub timeout_millis: u64,
+        pub rise: u32,
+        pub fall: u32,
     }
 
     /// List the checker types with their default settings.

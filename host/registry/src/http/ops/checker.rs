@@ -7,11 +7,14 @@ use super::checker_policy;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use muster_api::naming::{CheckType, HealthChecker};
+use crate::http::forms;
+use muster_api::naming::{CheckType, DefaultCheckTiming, HealthChecker};
+use muster_api::reasons::ErrorReason;
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
+use muster_core::{ServiceKey, check_timing};
 use muster_wasm::{PluginHost, SettingsChange};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -86,7 +89,7 @@ pub(crate) async fn parse(
     }
     // Fail now rather than in every probe.
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
-    resolved.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
+    resolved.map_err(|error| invalid_settings(&checker.kind, &[error]))?;
     checker_policy::warn_of_literal_secrets(&plugin.descriptor(), &checker.settings, stored);
     if let Some(warning) = checker.warning().filter(|_| stored != Some(&checker.settings)) {
         tracing::warn!(warning, "health check ignores a part of its settings");
@@ -133,22 +136,42 @@ pub(crate) async fn authorize_undo(
 /// Describes the loaded health checks.
 pub(crate) async fn types(call: &Call<'_>) -> Result<Vec<CheckType>, ApiError> {
     let is_administrator = checker_policy::is_administrator(call).await;
+    let (service, cluster) = match call.params.get("serviceName") {
+        Some(_) => (forms::service(call)?, forms::cluster(call)),
+        // Only a rule for all services covers these names.
+        None => (ServiceKey::new("*", "*", "*"), "*"),
+    };
+    let has_readiness = call.params.flag("readiness", call.bool_syntax())? == Some(true);
+    let rules = call.app.published().check_rules();
+    let switches = call.app.naming.switches();
     let types = kinds(call.app).into_iter().filter_map(|name| {
         let plugin = call.app.plugins.health_check(&name)?;
         let descriptor = plugin.descriptor();
+        let mut profile = rules.resolve(&switches, &service, cluster, &name);
+        if has_readiness {
+            check_timing::apply_readiness_defaults(&mut profile);
+        }
         Some(CheckType {
             name,
             summary: descriptor.summary.clone(),
             settings: descriptor.settings.iter().map(Into::into).collect(),
             forbidden: if is_administrator { Vec::new() } else { plugin.privileged_settings() },
+            default_timing: Some(DefaultCheckTiming {
+                min_interval_millis: profile.min_interval.0,
+                max_interval_millis: profile.max_interval.0,
+                timeout_millis: profile.timeout.0,
+                rise: profile.rise,
+                fall: profile.fall,
+            }),
         })
     });
     Ok(types.collect())
 }
 
-fn invalid_settings(kind: &str, problems: &[SettingError]) -> ApiError {
+fn invalid_settings(kind: &str, problems: &[impl ToString]) -> ApiError {
     let list: Vec<String> = problems.iter().map(ToString::to_string).collect();
     ApiError::illegal(format!("health checker {kind}: {}", list.join("; ")))
+        .with_reason(&ErrorReason::InvalidCheckSettings { check: kind.into() })
 }
 
 /// Flattens the object to strings: other values become compact JSON, and nulls are skipped.
