@@ -1,8 +1,10 @@
 import { defineConfig } from 'vite';
+import { scriptRecipes } from './scripts/recipes.ts';
 
 export default defineConfig({
   // The node serves the console at any context path.
   base: './',
+  plugins: [scriptRecipes()],
   build: {
     // The content security policy allows neither inline fonts nor inline scripts.
     assetsInlineLimit: 0,

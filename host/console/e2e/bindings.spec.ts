@@ -72,8 +72,9 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
 
   await open(page, `${service}&tab=check`);
   await page.getByLabel('检查类型', { exact: true }).selectOption('TCP');
+  await page.getByText('更多设置').click();
   await page.getByLabel('不向客户端下发失败的实例').check();
-  await page.getByRole('button', { name: '保存到 DEFAULT' }).click();
+  await page.getByRole('button', { name: '保存检查' }).click();
   await expect(page.getByRole('main')).not.toContainText('此检查来自绑定');
   await page.reload();
   await expect(page.getByLabel('不向客户端下发失败的实例')).toBeChecked();

@@ -146,6 +146,7 @@ test('an approver sees what the author saw, a rejected text is proposed again, a
   await page.getByRole('checkbox', { name: 'Select all' }).check();
   const [archive] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
   await button(page, 'Delete').click();
+  await expect(page.getByRole('dialog')).toContainText(/Spring applications keep.*Nothing is deleted until/);
   await confirm(page, 'Request approval of the deletion');
   await approveIt(/Its clients lose the configuration/);
   expect([await config.content(), await copy.content()]).toEqual([null, null]);
@@ -181,4 +182,28 @@ test('a validator’s finding appears at its line, and blocks the publish until 
   await typeContent(page, 'name: a\npool: 50\n');
   await button(page, 'Publish to everyone in test').click();
   await expect.poll(() => config.content()).toBe('name: a\npool: 50\n');
+});
+
+test('a review has an index, and lists the removed keys first', async ({ page }) => {
+  await signIn(page, 'nacos');
+  const keys = (value: number): string => [...'abcdefghij'].map((key) => `${key}: ${value}\n`).join('');
+  const edits = [];
+  for (const dataId of ['cart.yaml', 'orders.yaml', 'stock.yaml']) {
+    await new Config(page, 'public', dataId).publish(`${keys(1)}legacy: true\n`, { type: 'yaml' });
+    edits.push({ action: 'publish', groupName: 'DEFAULT_GROUP', dataId, content: keys(2) });
+  }
+  const data = { namespaceId: 'public', edits, propose: true };
+  await expect(
+    await page.request.post('v3/admin/muster/config/change', { data, headers: { 'X-Muster-Console': '1' } }),
+  ).toBeOK();
+  await page.goto('#/proposals');
+  await row(page, 'cart.yaml').locator('[data-row]').click();
+  const last = section(page, 'stock.yaml');
+  await expect(last.getByRole('listitem').first()).toHaveText(/legacy.*removed/i);
+  await expect(last).not.toBeInViewport();
+  await screenshot(page, 'proposal-index');
+  await button(page, 'stock.yaml').click();
+  await expect(last).toBeInViewport();
+  await button(last, 'Show 3 more').click();
+  await expect(last.getByRole('listitem')).toHaveCount(11);
 });

@@ -263,6 +263,15 @@ test('a list is taken whole, and a value with its comments', () => {
   expect(take('properties', '# A\na=2\n# B\nb=2\n', 'a=1\n', 'b')).toBe('a=1\n# B\nb=2\n');
 });
 
+test('a removed key takes its comments along, but not a heading', () => {
+  expect(take('yaml', 'a:\n  c: 1\n', 'a:\n  # Old\n  b: 1\n  c: 1\n', 'a.b')).toBe('a:\n  c: 1\n');
+  expect(take('yaml', 'a: 1\n', 'a: 1\n# Old\nb:\n  # Inner\n  x: 1\nc: 1\n', 'b.x')).toBe('a: 1\nc: 1\n');
+  expect(take('yaml', 'b: 1\n', '# Production\na: 1\nb: 1\n', 'a')).toBe('# Production\nb: 1\n');
+  const source = 'a=1\n# Pool\nc=1\n# Seconds\nd=1\n';
+  expect(take('properties', source, 'a=1\n# Pool\n# Seconds\nb=1\nc=1\n# Seconds\nd=1\n', 'b')).toBe(source);
+  expect(take('properties', 'a=1\n', 'a=1\n#---\n# Old\nb=1\nc=1\n', 'b')).toBe('a=1\n#---\n# Old\nc=1\n');
+});
+
 for (const format of ['yaml', 'properties'] as const)
   test(`host/spring finds exactly the chosen keys promoted between generated ${format} files`, () => {
     const random = seeded(Number(process.env.CONSOLE_SEED ?? 1));

@@ -53,7 +53,7 @@ test.describe('a read-only user', () => {
     await expect(page.getByRole('link', { name: /^Services \d+/ }).last()).toBeVisible();
     await open(page, 'services/detail?ns=prod&name=inventory&tab=check');
     await expect(page.getByLabel('Path', { exact: true })).toHaveValue('/health');
-    for (const name of ['Add instance', 'Save for zone-a', 'Test now']) {
+    for (const name of ['Add instance', 'Save for cluster zone-a', 'Test now']) {
       await expect(page.getByRole('button', { name })).toBeDisabled();
       await expect(page.getByRole('button', { name })).toHaveAttribute(
         'title',

@@ -24,6 +24,10 @@ test('the editor highlights a script, and shows its results under faults', async
   await page.getByLabel('Timeout (ms)').fill('3000');
   await typeContent(page, script('fail'));
   const editor = page.getByRole('group', { name: 'Script' });
+  await page.getByLabel('Start from a recipe').selectOption('rabbitmq.rhai');
+  await expect(editor).toContainText('ports=15672, secret');
+  await expect(editor.locator('.cm-content')).toContainText('use_port(15672);');
+  await page.getByLabel('Start from a recipe').selectOption('Your own script');
   await expect(editor.locator('.cm-line').nth(2).locator('span')).toHaveText([
     'if',
     '500',
@@ -39,11 +43,11 @@ test('the editor highlights a script, and shows its results under faults', async
   await page.getByRole('button', { name: 'Test now' }).click();
   await expect(page.getByRole('table', { name: 'If the instance breaks' }).getByRole('row')).toHaveText(
     [
-      /Closed port.*Failed.*line 2: connection refused/,
-      /Silence.*Failed/,
-      /Status 500.*script.warning status 500/,
-      /Empty body.*Failed.*line 4: the response is not JSON/,
-      /Cut-off response.*Failed/,
+      /Closed port.*Detected.*line 2: connection refused/,
+      /Silence.*Detected/,
+      /Status 500.*Only a warning.*status 500/,
+      /Empty body.*Detected.*line 4: the response is not JSON/,
+      /Cut-off response.*Detected/,
     ],
     SLOW,
   );
@@ -58,7 +62,7 @@ test('the editor highlights a script, and shows its results under faults', async
   await expect(page).toHaveURL(/tab=check/);
   await expect(editor).toContainText('warning("it lags")');
 
-  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await page.getByRole('button', { name: 'Save check' }).click();
   await expect(page.getByText('Saved', { exact: true })).toBeVisible();
   await page.getByRole('button', { name: 'English' }).click();
   await page.getByRole('button', { name: '立即测试' }).click();
@@ -67,6 +71,8 @@ test('the editor highlights a script, and shows its results under faults', async
     SLOW,
   );
   await screenshot(page, 'script-check-zh');
+  await expect(page.getByRole('row', { name: '端口关闭' })).toContainText('能发现连接被拒绝');
+  await page.getByText('更多设置').click();
   await page.locator('[name="metadata"]').fill('unfinished');
   await page.getByRole('link', { name: /^实例/ }).click();
   await screenshot(page, 'unsaved-zh');

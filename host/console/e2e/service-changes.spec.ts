@@ -53,7 +53,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await page.getByLabel('Interval (ms)').fill('7000');
   await page.getByLabel('Failures until unhealthy').fill('5');
   await setCheck('/theirs');
-  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await page.getByRole('button', { name: 'Save check' }).click();
   await expect(path).toHaveValue('/theirs');
   expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ metadata: KEEP });
   await expect
@@ -62,7 +62,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
 
   await path.fill('/mine');
   await setCheck('/newer');
-  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await page.getByRole('button', { name: 'Save check' }).click();
   await expect(page.getByRole('alert')).toContainText('/newer');
   await page.getByRole('button', { name: 'Discard my changes' }).click();
   await expect(path).toHaveValue('/newer');
@@ -119,10 +119,14 @@ test('an instance that expires is reported, although the rest is healthy', async
     .toMatchObject({ instances: [{ strip: { state: 'unhealthy' } }] });
   await api('PUT', '/v3/admin/ns/instance/partial', { ...silent, metadata: timeouts(1000, 1500) });
   await open(page, `?ns=${namespaceId}`);
-  const lost = page.getByRole('link', { name: /cart lost instances that did not deregister.* 1 enabled left/ });
+  const lost = page.getByRole('link', { name: '1 lost' });
   await expect(lost).toBeVisible({ timeout: 60_000 });
   await screenshot(page, 'lost-instances');
+  await expect(page.getByRole('heading', { level: 1 })).not.toContainText('healthy');
   await lost.click();
+  await expect(row(page, 'cart')).toContainText(/Degraded.*1 lost.*1 \/ 2/);
+  await page.locator('[data-row]').click();
+  await page.getByRole('link', { name: 'Show when' }).click();
   await expect(page.getByRole('main')).toContainText('127.9.0.7:9 · Removed');
 });
 

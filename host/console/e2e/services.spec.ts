@@ -32,7 +32,7 @@ test('a service and its instance are created, changed and deleted', async ({ pag
 
   await page.getByRole('link', { name: 'Health check' }).click();
   await page.getByLabel('Check', { exact: true }).selectOption('NONE');
-  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await page.getByRole('button', { name: 'Save check' }).click();
   await expect.poll(stored).toMatchObject({ clusters: [{ healthChecker: { type: 'NONE' } }] });
   await page.getByRole('link', { name: 'Settings' }).click();
   await page.getByLabel('Protection threshold').fill('0.25');
@@ -93,7 +93,10 @@ test('a check is tested before it is saved, and its result arrives without a rel
   const testNow = (): Promise<void> => page.getByRole('button', { name: 'Test now' }).click();
 
   await page.getByLabel('Check', { exact: true }).selectOption('HTTP');
+  await page.getByText('More settings').click();
   await page.getByLabel('Expect regex').fill('(unclosed');
+  // The error unfolds its field again.
+  await page.getByText('More settings').click();
   await testNow();
   await expect(page.getByLabel('Expect regex')).toHaveAttribute('aria-invalid', 'true');
   await page.getByLabel('Expect regex').clear();
@@ -102,9 +105,11 @@ test('a check is tested before it is saved, and its result arrives without a rel
   await expect(result).toContainText('Passed');
   await page.getByLabel('Path', { exact: true }).fill('/broken');
   await testNow();
-  await expect(result).toContainText(/1 of 1 verdicts would change.*Now.*Passed.*Would be.*Failed.*500/);
+  await expect(result).toContainText(
+    /1 of 1 verdicts would change.*Now.*Passed.*Would be.*Failed.*status 500 · \d+ ms$/,
+  );
 
-  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await page.getByRole('button', { name: 'Save check' }).click();
   await expect(page.getByText('Saved', { exact: true })).toBeVisible();
   await page.getByRole('link', { name: 'Services' }).first().click();
   await expect(row(page, serviceName)).toContainText('Down');

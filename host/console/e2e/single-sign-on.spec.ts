@@ -68,13 +68,21 @@ test('a member of a group signs in at the provider, once the group has a role', 
     await expect(page.getByRole('button', { name: 'oidc:dana' })).toBeVisible();
 
     await page.goto('about:blank');
+    const cookiesOfDana = await context.cookies();
     await context.clearCookies();
     await signInAsAdministrator();
     await page.getByRole('link', { name: 'Single sign-on' }).click();
     await row(page, 'oidc:dana').getByRole('link').click();
     await expect(page.getByRole('region', { name: 'oidc:dana' })).toContainText(/Identifier.*Expires/);
     await screenshot(page, 'access-logins');
+    await page.getByRole('button', { name: 'End logins' }).click();
+    await expectAccessible(page);
+    await screenshot(page, 'access-end-logins');
+    await confirm(page, 'End logins');
+    await expect(row(page, 'oidc:dana')).toHaveCount(0);
     await page.goto('about:blank');
+    await context.addCookies(cookiesOfDana);
+    expect(await session()).toMatchObject({ user: null });
   } finally {
     await node.stop();
     provider.stop();

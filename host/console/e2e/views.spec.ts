@@ -6,11 +6,11 @@ const CHECKOUT = 'configs/detail?ns=prod&group=DEFAULT_GROUP&name=checkout.yaml'
 
 /** The address of each view, and a text that it shows in English and in Chinese once it has its data. */
 const VIEWS: Record<string, [string, string | RegExp, string | RegExp]> = {
-  overview: ['', /6 of 9 instances of inventory have been failing since/, /inventory 的 9 个实例中有 6 个/],
+  overview: ['', /6 instances of inventory are down since .* in zone-b/, /inventory 的 6 个实例自/],
   services: ['services', 'image-resizer', '健康实例'],
   service: [`${INVENTORY}&instance=127.2.1.11:8080/zone-b`, 'Clients still see it as healthy', '客户端仍视其为健康'],
   subscribers: [`${INVENTORY}&tab=subscribers`, 'storefront', '最近推送'],
-  check: [`${INVENTORY}&tab=check`, 'Save for zone-a', '保存到 zone-a'],
+  check: [`${INVENTORY}&tab=check`, 'Save for cluster zone-a', '保存到集群 zone-a'],
   history: [`${INVENTORY}&tab=history`, '3 of 9 healthy', '最近 24 小时的健康变化'],
   settings: [`${INVENTORY}&tab=settings`, 'Protection threshold', '保护阈值'],
   address: ['services/address?ip=127.2.1.12', '1 instance of 1 service', '1 个服务的 1 个实例'],
@@ -63,10 +63,10 @@ for (const { name: variant, options, audited, inManual } of VARIANTS) {
 test('the overview names the cause, the impact and the change before', async ({ page }) => {
   await open(page, '');
   const incident = page.locator('.incident');
-  await expect(incident).toContainText(/503.* on all 6 instances in cluster zone-b/);
+  await expect(incident).toContainText(/503.* 6 instances/);
   await expect(incident).toContainText(/Protection is on, so \d+ subscribers still get the failing instances/);
-  await expect(incident).toContainText(/Beta of inventory.yaml published by dana, \d+ s earlier/);
-  await page.getByRole('link', { name: '1 degraded' }).click();
+  await expect(incident).toContainText('A beta of inventory.yaml was changed by dana');
+  await page.getByRole('link', { name: '1 with problems' }).click();
   await expect(page.locator('[data-row]')).toHaveText([/inventory/]);
 });
 

@@ -1,4 +1,4 @@
-import { Languages, Monitor, Moon, Search, Sun } from 'lucide-preact';
+import { BookOpen, Languages, Monitor, Moon, Search, Sun } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../api/client';
 import { useOverview } from '../api/overview';
@@ -6,7 +6,10 @@ import { isForMe, useAllProposals } from '../api/proposals';
 import { language, setLanguage } from '../lib/i18n';
 import { href, useNamespace, useRoute } from '../lib/router';
 import { useStore } from '../lib/store';
+import { Help } from '../ui/Help';
+import { ManualLocation } from '../ui/Manual';
 import { Badge } from '../ui/Status';
+import { common } from '../ui/text';
 import type { Tone } from '../ui/tone';
 import { Account } from './Account';
 import { Brand } from './Brand';
@@ -20,10 +23,10 @@ const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon };
 /** Returns the number of things on a page that need a look. */
 function attention(path: string, overview: Schemas['Overview'] | undefined, proposals: number): [number, Tone] {
   if (path === 'proposals') return [proposals, 'warning'];
-  const problems = overview?.problems ?? [];
-  if (path === 'services') return [(overview?.services?.degraded ?? 0) + (overview?.services?.down ?? 0), 'bad'];
+  const problems = overview?.otherProblems ?? [];
+  if (path === 'services') return [overview?.services?.troubled ?? 0, overview?.services?.down ? 'bad' : 'warning'];
   if (path === 'members') return [new Set(problems.filter((p) => 'member' in p).map((p) => p.member)).size, 'warning'];
-  if (path === 'plugins') return [new Set(problems.filter((p) => 'plugin' in p).map((p) => p.plugin)).size, 'accent'];
+  if (path === 'plugins') return [new Set(problems.filter((p) => 'plugin' in p).map((p) => p.plugin)).size, 'warning'];
   return [0, 'muted'];
 }
 
@@ -73,6 +76,9 @@ export function Sidebar({ isOpen }: { isOpen: boolean }): JSX.Element {
       <Links section="cluster" />
       <div class="nav-gap" />
       <Links section="help" />
+      <Help label={common.manual} icon={BookOpen} variant="nav-item">
+        <ManualLocation page="index" />
+      </Help>
       <button type="button" class="nav-item" title={t.themes[currentTheme]} onClick={cycleTheme}>
         <ThemeIcon />
         <span class="nav-label">{t.themes[currentTheme]}</span>

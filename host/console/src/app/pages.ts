@@ -1,6 +1,6 @@
 import {
-  BookOpen,
   Boxes,
+  Braces,
   Cable,
   FileCode,
   History,
@@ -108,7 +108,7 @@ export const PAGES: PageEntry[] = [
     reads: 'users',
     load: () => import('../pages/access'),
   },
-  { path: 'api', title: pageTitles.api, icon: BookOpen, section: 'help', load: () => import('../pages/api') },
+  { path: 'api', title: pageTitles.api, icon: Braces, section: 'help', load: () => import('../pages/api') },
 ];
 
 export function findPage(path: string): PageEntry | undefined {

@@ -22,6 +22,10 @@ export const t = {
   cluster: tr('Cluster', '集群'),
   search: tr('Search', '搜索'),
   searchAll: tr('Find a service, configuration, address or page', '查找服务、配置、地址或页面'),
+  matchingServices: tr(
+    (count: number) => (count === 1 ? '1 matching service' : `${count} matching services`),
+    (count) => `${count} 个匹配的服务`,
+  ),
   allAtAddress: tr('All instances at this address', '此地址的全部实例'),
   findNamespace: tr('Find a namespace', '查找命名空间'),
   allNamespaces: tr('All namespaces', '全部命名空间'),
@@ -136,5 +140,24 @@ export const t = {
     'Permissions are not enforced: anyone can change services and configurations.',
     '未启用鉴权：任何人都可以修改服务和配置。',
   ),
-  openAccessFix: tr('Set access.clients = "login" to enforce them.', '设置 access.clients = "login" 以启用鉴权。'),
+  enforce: tr('Require logins', '启用鉴权'),
+  enforceWhy: tr(
+    'Services and configurations need no login by default, even once there is an administrator. To require one without locking applications out:',
+    '默认情况下，即使已创建管理员，访问服务和配置也无需登录。按以下步骤启用鉴权，不会中断应用：',
+  ),
+  enforceFirst: tr('Create the administrator, at the end of the sidebar.', '在侧边栏底部创建管理员。'),
+  enforceSteps: [
+    tr(
+      'Give each application a user with a role, and Prometheus an API key.',
+      '为每个应用配置用户和角色，为 Prometheus 配置 API 密钥。',
+    ),
+    tr(
+      'Run `muster status`, and fix each client that would be locked out.',
+      '运行 `muster status`，处理其中列出的将被拒绝的客户端。',
+    ),
+    tr(
+      'Set `clients = "login"` under `[access]` in each member’s settings, and restart the members one at a time.',
+      '在每个节点设置文件的 `[access]` 中设置 `clients = "login"`，然后逐个重启节点。',
+    ),
+  ],
 };

@@ -1,3 +1,4 @@
+import { causeText } from './causeText';
 import './health.css';
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
@@ -38,7 +39,8 @@ export function Strip({ strip, window, transitions = [] }: Props): JSX.Element |
     const last = isTrouble
       ? transitions.find(({ at, state }) => at < end && state !== 'healthy' && state !== 'unknown')
       : undefined;
-    const cause = last && dotted(time(last.at), last.message || last.code || (last.cause && causes[last.cause]));
+    const cause =
+      last && dotted(time(last.at), causeText(last.code, last.message) || (last.cause && causes[last.cause]));
     return dotted(`${time(start)}–${clock(end)}`, KINDS.find(({ code }) => code === bars[bar])?.text, cause);
   };
   function handleKey(event: KeyboardEvent): void {

@@ -1,8 +1,8 @@
 import type { Schemas } from '../api/client';
-import { useApi } from '../api/query';
 import { address, dotted } from '../lib/format';
-import { configHref, type Named, proposalHref, serviceHref } from '../lib/links';
+import { configHref, proposalHref, serviceHref } from '../lib/links';
 import { href } from '../lib/router';
+import { causeText } from './causeText';
 import { betaTitles, eventTitles, outcomeTitles, several } from './eventText';
 import { causes } from './text';
 
@@ -26,7 +26,8 @@ export function eventDetail(event: NodeEvent, namespaceName: string | null | und
     event.user,
     isHealthChange ? event.serviceName : event.kind !== 'namespace.changed' && namespaceName,
     event.ip ? address(event.ip, event.port ?? 0) : event.clusterName,
-    event.message ?? (event.kind === 'instance.unhealthy' && event.cause && causes[event.cause]),
+    (event.message && causeText(event.code, event.message)) ||
+      (event.kind === 'instance.unhealthy' && event.cause && causes[event.cause]),
     changes?.join(', '),
   );
 }
@@ -39,28 +40,4 @@ export function eventHref({ kind, namespaceId: namespace, groupName: group, ...e
   if (event.plugin) return href('plugins', { kind: event.pluginKind, name: event.plugin });
   if (event.member) return href('members', { member: event.member });
   return href({ namespace: 'namespaces', access: 'access', config: 'configs' }[kind.split('.')[0] ?? ''] ?? 'services');
-}
-
-export function useRecentEvents(
-  namespaceId: string | undefined,
-): ReturnType<typeof useApi<'/v3/admin/muster/events/recent'>> {
-  return useApi('/v3/admin/muster/events/recent', { namespaceId, limit: 100 });
-}
-
-const LOOK_BACK = 10 * 60_000;
-
-/** Returns the last change within ten minutes before `since` that can have affected a service. */
-export function changeBefore(
-  events: NodeEvent[] | undefined,
-  service: Named,
-  since: number | null,
-): NodeEvent | undefined {
-  if (since === null) return undefined;
-  const candidates = (events ?? []).filter(({ at, kind, namespaceId, serviceName }) => {
-    if (at > since || at < since - LOOK_BACK) return false;
-    if (kind === 'rollout.activated') return true;
-    if (namespaceId !== service.namespace) return false;
-    return kind.startsWith('config.') || (kind.endsWith('.changed') && serviceName === service.name);
-  });
-  return candidates.find(({ dataId }) => dataId?.startsWith(service.name)) ?? candidates[0];
 }

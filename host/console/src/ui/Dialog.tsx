@@ -1,4 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
 import { useAction } from '../api/action';
 import { Button } from './Button';
 import { ErrorNotice } from './ErrorState';
@@ -22,13 +23,18 @@ interface Props {
 export function Dialog({ title, confirm, danger, size, disabled, onSubmit, onClose, children }: Props): JSX.Element {
   const action = useAction();
   const submit = action.submits(async (form) => (await onSubmit(form)) === 'keep-open' || onClose());
+  const buttons = useRef<HTMLDivElement>(null);
+  // The buttons of a long form stay in view, but the error above them may not be.
+  useEffect(() => {
+    if (action.error) buttons.current?.previousElementSibling?.scrollIntoView({ block: 'nearest' });
+  }, [action.error]);
   return (
     <Modal label={title} variant={size} onClose={onClose}>
       <form class="stack" onSubmit={submit}>
         <h2>{title}</h2>
         {children}
         <ErrorNotice error={action.error} />
-        <div class="row end">
+        <div ref={buttons} class="row end">
           <Button onClick={onClose}>{common.cancel}</Button>
           <Button submit variant={danger ? 'danger' : 'primary'} disabled={disabled || action.isPending}>
             {confirm}

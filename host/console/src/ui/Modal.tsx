@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 
 interface Props {
   label: string;
-  variant?: 'wide' | 'large' | 'picker';
+  variant?: 'wide' | 'large' | 'picker' | 'help';
   onClose: () => void;
   children: ComponentChildren;
 }

@@ -17,6 +17,19 @@ export const common = {
   group: tr('Group', '分组'),
   namespace: tr('Namespace', '命名空间'),
   member: tr('Member', '节点'),
+  manual: tr('Manual', '手册'),
+  manualPage: tr(
+    (title: string) => `Manual: ${title}`,
+    (title) => `手册：${title}`,
+  ),
+  manualFile: tr(
+    'The Debian package installs the manual. Open this file in a browser:',
+    'Debian 软件包附带手册，请用浏览器打开此文件：',
+  ),
+  manualElsewhere: tr(
+    'The tarball has it in share/doc/muster/manual, and the source in host/docs and sdk/docs.',
+    '压缩包中的手册位于 share/doc/muster/manual，源码中位于 host/docs 和 sdk/docs。',
+  ),
   loading: tr('Loading', '加载中'),
   retry: tr('Try again', '重试'),
   noMatch: tr('Nothing matches', '没有匹配项'),

@@ -9,6 +9,7 @@ import { Panel, PanelSection } from '../../ui/Panel';
 import { Properties } from '../../ui/Properties';
 import type { Column } from '../../ui/Table';
 import { AccessFrame } from './AccessFrame';
+import { EndLogins } from './EndLogins';
 import { NamedList } from './NamedList';
 import { text } from './text';
 
@@ -35,7 +36,7 @@ const COLUMNS: Column<Login>[] = [
 function LoginPanel({ login, onClose }: { login: Login; onClose: () => void }): JSX.Element {
   const { account, id, aliases, at, until } = login;
   return (
-    <Panel label={account} head={<h2>{account}</h2>} onClose={onClose}>
+    <Panel label={account} head={<h2>{account}</h2>} onClose={onClose} footer={<EndLogins login={login} />}>
       <PanelSection>
         <Properties
           items={[

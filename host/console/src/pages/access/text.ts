@@ -73,6 +73,21 @@ export const text = {
     'People from an identity provider are listed while they are signed in. They have the roles of their groups.',
     '来自身份提供方的用户仅在登录期间列出，其角色来自所在的用户组。',
   ),
+  endLogins: tr('End logins', '强制退出'),
+  endLoginsEffect: tr(
+    'The person is signed out on all members. Disable the account at the identity provider first, or they can sign in again.',
+    '该用户将在所有节点上退出登录。请先在身份提供方停用其账号，否则仍可再次登录。',
+  ),
+  endLoginsLeaves: tr(
+    'API keys and local users that this person created keep working.',
+    '该用户创建的 API 密钥和本地用户仍然有效。',
+  ),
+  theirKeys: tr('Review their keys', '查看其密钥'),
+  theirUsers: tr('Review their changes to users', '查看其对用户的变更'),
+  loginsEnded: tr(
+    (account: string) => `The logins of ${account} have ended`,
+    (account) => `${account} 已退出登录`,
+  ),
   signedIn: tr('Signed in', '登录时间'),
   identifier: tr('Identifier', '标识'),
   aliases: tr('Other names', '其他名称'),

@@ -14,6 +14,7 @@ import { listText } from './list/text';
 import { type ConfigKey, published, resource } from './model';
 import { proposalText } from './proposalText';
 import { loadState, stopEdit } from './publish';
+import { Shortened } from './Shortened';
 import { text } from './text';
 
 const SHOWN = 8;
@@ -120,18 +121,22 @@ export function DeleteDialog({ onClose, ...props }: Props): JSX.Element {
       onSubmit={deleteAll}
       onClose={onClose}
     >
-      <ul class="review-list">
-        {configs.slice(0, SHOWN).map((config) => (
-          <li key={resource(config)}>
-            <code>{config.dataId}</code>
-            <span class="muted">
-              <NamespaceName id={config.namespaceId} /> · {config.groupName}
-            </span>
-          </li>
-        ))}
-      </ul>
-      {configs.length > SHOWN && <small class="muted">{text.more(configs.length - SHOWN)}</small>}
-      <p>{approvers ? proposalText.deletionNeeds(approvers) : listText.deleteEffect}</p>
+      <Shortened items={configs} limit={SHOWN}>
+        {(shown) => (
+          <ul class="review-list">
+            {shown.map((config) => (
+              <li key={resource(config)}>
+                <code>{config.dataId}</code>
+                <span class="muted">
+                  <NamespaceName id={config.namespaceId} /> · {config.groupName}
+                </span>
+              </li>
+            ))}
+          </ul>
+        )}
+      </Shortened>
+      <p>{approvers ? text.deleteEffect : listText.deleteEffect}</p>
+      {approvers && <p>{proposalText.deletionNeeds(approvers)}</p>}
       <CommentField />
       <ErrorNotice error={error} />
       {done > 0 && configs.length > 1 && (

@@ -122,6 +122,12 @@ export const text = {
     (count: number) => `and ${count} more`,
     (count) => `另有 ${count} 项`,
   ),
+  showMore: tr(
+    (count: number) => `Show ${count} more`,
+    (count) => `显示其余 ${count} 项`,
+  ),
+  showFewer: tr('Show fewer', '收起'),
+  editIndex: tr('Configurations in this change', '此变更中的配置'),
   typeChanges: tr(
     (from: string, to: string) => `The format changes from ${from} to ${to}`,
     (from, to) => `格式将从 ${from} 改为 ${to}`,

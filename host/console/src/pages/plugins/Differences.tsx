@@ -2,6 +2,7 @@ import { Minus, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { useNamespaceName } from '../../api/namespaces';
+import { causeText } from '../../health/causeText';
 import { outcomeTone } from '../../health/HealthStatus';
 import { outcomes } from '../../health/text';
 import { dotted } from '../../lib/format';
@@ -39,7 +40,7 @@ function Verdict({ title, outcome, message, code }: Schemas['ComparedVerdict'] &
     <div>
       <span class="muted">{title}</span> <Status tone={outcomeTone(outcome)}>{outcomes[outcome]}</Status>
       <p>
-        <small class="secondary">{message || code}</small>
+        <small class="secondary">{causeText(code, message)}</small>
       </p>
     </div>
   );

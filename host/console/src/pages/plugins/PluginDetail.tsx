@@ -5,6 +5,7 @@ import { Heading } from '../../ui/Heading';
 import { Badge } from '../../ui/Status';
 import { Summary } from '../../ui/Summary';
 import { Tabs } from '../../ui/Tabs';
+import { bundledText } from './bundledText';
 import { PluginActions } from './PluginActions';
 import { activeVersion, candidateVersion, type Plugin, stateTone, versionName } from './plugin';
 import { RolloutTab } from './RolloutTab';
@@ -23,6 +24,7 @@ function State({ plugin }: { plugin: Plugin }): JSX.Element {
 
 export function PluginDetail({ plugin }: { plugin: Plugin }): JSX.Element {
   const [chosen] = useParam('tab');
+  const summary = bundledText(plugin.kind, plugin.name)?.summary ?? plugin.versions[0]?.summary ?? '';
   const tabs = [
     { id: 'rollout', label: t.rollout, Content: RolloutTab },
     { id: 'versions', label: t.versions, Content: VersionsTab, count: plugin.versions.length + plugin.former.length },
@@ -37,7 +39,7 @@ export function PluginDetail({ plugin }: { plugin: Plugin }): JSX.Element {
         badge={<State plugin={plugin} />}
         subtitle={
           <>
-            {t.kind[plugin.kind]} · <Summary text={plugin.versions[0]?.summary ?? ''} />
+            {t.kind[plugin.kind]} · <Summary text={summary} />
           </>
         }
       >

@@ -9,6 +9,7 @@ import { Badge } from '../../ui/Status';
 import { InstallDialog } from './InstallDialog';
 import { activeVersion, type Plugin, stateTone, versionName } from './plugin';
 import { t } from './text';
+import { WritePlugin } from './WritePlugin';
 
 function Note({ plugin }: { plugin: Plugin }): JSX.Element {
   const active = activeVersion(plugin);
@@ -32,6 +33,7 @@ export function PluginList({ plugins, current, isChosen }: Props): JSX.Element {
       <Button icon={Upload} missing={usePermission('write', 'plugins')} onClick={() => setInstalling(true)}>
         {t.install}
       </Button>
+      <WritePlugin />
       {Object.entries(t.kinds).map(([kind, title]) => (
         <Fragment key={kind}>
           <small class="nav-group muted">{title}</small>

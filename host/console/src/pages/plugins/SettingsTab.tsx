@@ -5,6 +5,7 @@ import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { Badge } from '../../ui/Status';
 import { Summary } from '../../ui/Summary';
+import { bundledText } from './bundledText';
 import type { Plugin } from './plugin';
 import { t } from './text';
 
@@ -15,6 +16,7 @@ function values({ kind }: Schemas['PluginSetting']): string {
 
 export function SettingsTab({ plugin }: { plugin: Plugin }): JSX.Element {
   const settings = plugin.versions[0]?.settings ?? [];
+  const translated = bundledText(plugin.kind, plugin.name)?.settings;
   if (settings.length === 0) return <Empty icon={SlidersHorizontal} title={t.noSettings} />;
   return (
     <Card flush>
@@ -24,7 +26,7 @@ export function SettingsTab({ plugin }: { plugin: Plugin }): JSX.Element {
             <div>
               <code>{setting.key}</code> {setting.required && <Badge>{t.required}</Badge>}
             </div>
-            <Summary text={setting.summary} />
+            <Summary text={translated?.[setting.key]?.join('：') ?? setting.summary} />
             <div class="secondary">
               <code>{values(setting)}</code>
               {setting.default && (

@@ -15,6 +15,19 @@ export const t = {
     'event-hook': tr('Event hook', '事件钩子'),
     'config-validator': tr('Configuration validator', '配置校验器'),
   },
+  write: tr('Write a plugin', '编写插件'),
+  writeScript: tr(
+    'A simple check needs no plugin: choose SCRIPT as a service’s health check, and start from a recipe.',
+    '简单的检查不需要插件：在服务的健康检查中选择 SCRIPT，从示例开始即可。',
+  ),
+  writeProject: tr(
+    'A plugin is a WebAssembly component. To create and build one in Rust:',
+    '插件是 WebAssembly 组件。用 Rust 创建并构建插件：',
+  ),
+  writeInstall: tr(
+    'The code is in `src/lib.rs`. Sign the result with `muster plugin sign`, and install the files in `dist` on this page. The manual has a tutorial.',
+    '代码位于 `src/lib.rs`。用 `muster plugin sign` 签名后，在本页安装 `dist` 中的文件。手册中有完整的教程。',
+  ),
   states: {
     active: tr('Active', '生效中'),
     quarantined: tr('Quarantined', '已隔离'),

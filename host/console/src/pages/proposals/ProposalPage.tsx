@@ -1,6 +1,6 @@
 import { EyeOff } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { useApi } from '../../api/query';
 import { missingPermission, useSession } from '../../api/session';
 import { Page } from '../../app/Page';
@@ -16,7 +16,7 @@ import { NamespaceName } from '../../ui/Namespace';
 import { Panel, PanelSection } from '../../ui/Panel';
 import { Badge, Status } from '../../ui/Status';
 import type { EditReview } from '../configs/change/change';
-import { EditSection, Flagged } from '../configs/change/EditViews';
+import { EditIndex, EditSection, Flagged } from '../configs/change/EditViews';
 import { Findings, isFaulty } from '../configs/change/Findings';
 import { diffLayout } from '../configs/detail/Diff';
 import { ReviewTitle } from '../configs/detail/ReviewTitle';
@@ -55,6 +55,7 @@ function isUndone({ base, after }: EditReview): boolean {
 /** The review of a proposal. A proposal never changes, so an approval applies to exactly what this page has shown. */
 export function ProposalPage({ id }: { id: string }): JSX.Element {
   const [reveal, setRevealed] = useState(false);
+  const list = useRef<HTMLDivElement>(null);
   const session = useSession();
   const query = useApi('/v3/admin/muster/config/release', { id, reveal }, { keepPrevious: true });
   const { release, review } = query.data ?? {};
@@ -137,8 +138,9 @@ export function ProposalPage({ id }: { id: string }): JSX.Element {
           </Button>
         )}
       </div>
-      <div class="stack proposal-edits">
+      <div ref={list} class="stack proposal-edits">
         <ErrorNotice error={query.error} />
+        <EditIndex edits={review.edits} sections={list} />
         {sections}
       </div>
     </Page>

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
+import { causeText } from '../../health/causeText';
 import { isLoss } from '../../health/lost';
 import { Strip } from '../../health/Strip';
 import { causes, health } from '../../health/text';
@@ -47,7 +48,7 @@ export function HistoryTab({ id }: ServiceProps): JSX.Element {
                     aside={preciseTime(at)}
                   >
                     {dotted(
-                      state !== 'healthy' && (change.message || causes[change.cause]),
+                      state !== 'healthy' && (causeText(change.code, change.message) || causes[change.cause]),
                       t.healthyOf(change.healthy, change.total),
                     )}
                   </Step>

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { Checkbox, Field, fieldText } from '../../ui/Field';
 import { formatMetadata, parseMetadata } from './metadata';
+import { ThresholdField } from './ThresholdField';
 import { t } from './text';
 
 export function MetadataField({
@@ -32,17 +33,7 @@ export function ServiceFields({
   const { [KEEP]: keep, ...rest } = metadata;
   return (
     <>
-      <Field
-        label={t.threshold}
-        name="threshold"
-        type="number"
-        min={0}
-        max={1}
-        step="any"
-        hint={t.thresholdHint}
-        value={threshold}
-        required
-      />
+      <ThresholdField hint={t.thresholdHint} value={threshold} required />
       <MetadataField metadata={rest} />
       <div>
         <Checkbox label={t.keep} name="keep" checked={keep === 'true'} />

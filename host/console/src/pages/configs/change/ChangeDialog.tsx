@@ -1,6 +1,6 @@
 import { keepPreviousData, useQuery } from '@tanstack/preact-query';
 import type { ComponentChildren, JSX } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
+import { useMemo, useRef, useState } from 'preact/hooks';
 import { useNamespaceName } from '../../../api/namespaces';
 import { useDebounced } from '../../../lib/hooks';
 import { Async } from '../../../ui/Async';
@@ -26,7 +26,7 @@ import {
   submitChange,
   withContents,
 } from './change';
-import { EditSection, Flagged } from './EditViews';
+import { EditIndex, EditSection, Flagged } from './EditViews';
 import { Findings, hasErrors, isFaulty, RebasedStatus } from './Findings';
 
 interface Props {
@@ -58,6 +58,7 @@ export function ChangeDialog({ title, change, onDone, onClose, children, ...prop
   const [comment, setComment] = useState(change.comment ?? '');
   const [reveal, setRevealed] = useState(false);
   const [acceptsErrors, setAcceptsErrors] = useState(false);
+  const sections = useRef<HTMLDivElement>(null);
   const checked = useDebounced(plan, 300);
   const query = useQuery({
     queryKey: ['rehearsal', change, checked, reveal],
@@ -137,7 +138,14 @@ export function ChangeDialog({ title, change, onDone, onClose, children, ...prop
       ) : (
         edits.length > 1 && <Flagged tone="bad" edits={edits.filter(isFaulty)} sentence={proposalText.errorsIn} />
       )}
-      <Async query={query}>{() => <div class="stack change-edits">{plan.map(section)}</div>}</Async>
+      <Async query={query}>
+        {() => (
+          <div ref={sections} class="stack change-edits">
+            <EditIndex edits={edits} sections={sections} />
+            {plan.map(section)}
+          </div>
+        )}
+      </Async>
       {!edits.some(({ refusal }) => refusal) && <ErrorNotice error={refusal} />}
       {asksToAccept && <Checkbox label={text.publishInvalid} checked={acceptsErrors} onChange={setAcceptsErrors} />}
       <CommentField value={comment} onInput={setComment} />

@@ -5,6 +5,7 @@ import { common } from '../../../ui/text';
 import { type KeyChange, keyChanges } from '../editor/keys';
 import { countLines, hasConflictMarkers } from '../editor/merge';
 import { type ConfigType, editable } from '../model';
+import { Shortened } from '../Shortened';
 import { text } from '../text';
 import type { EditReview } from './change';
 import { Values } from './Values';
@@ -33,20 +34,24 @@ function ContentSummary({ before, after, type }: ContentProps): JSX.Element {
   const [added = 0, removed = 0] = (['before', 'after'] as const).map(
     (side) => changes.filter((change) => change[side] === undefined).length,
   );
+  const removalsFirst = changes.toSorted((a, b) => Number(b.after === undefined) - Number(a.after === undefined));
   return (
     <>
       <p class="secondary">{text.keySummary(changes.length - added - removed, added, removed)}</p>
-      <ul class="review-list">
-        {changes.slice(0, SHOWN).map((change) => (
-          <li key={change.key}>
-            <code class="key" title={change.key}>
-              <bdi>{change.key}</bdi>
-            </code>
-            <Change {...change} />
-          </li>
-        ))}
-      </ul>
-      {changes.length > SHOWN && <small class="muted">{text.more(changes.length - SHOWN)}</small>}
+      <Shortened items={removalsFirst} limit={SHOWN}>
+        {(shown) => (
+          <ul class="review-list">
+            {shown.map((change) => (
+              <li key={change.key}>
+                <code class="key" title={change.key}>
+                  <bdi>{change.key}</bdi>
+                </code>
+                <Change {...change} />
+              </li>
+            ))}
+          </ul>
+        )}
+      </Shortened>
       {removed > 0 && <small class="warning">{text.removedKeyEffect}</small>}
     </>
   );

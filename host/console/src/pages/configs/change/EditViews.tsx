@@ -1,5 +1,5 @@
 // The edits of a change stand below each other, so that none is approved from behind another.
-import type { ComponentChildren, JSX } from 'preact';
+import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
 import { dotted } from '../../../lib/format';
 import { useWasSeen } from '../../../lib/hooks';
@@ -11,6 +11,7 @@ import { editable, shortRule } from '../model';
 import { problemsOf } from '../problems';
 import { proposalText } from '../proposalText';
 import { Concealed, SecretBadge } from '../Secret';
+import { Shortened } from '../Shortened';
 import { text } from '../text';
 import type { EditReview } from './change';
 import { EditSummary } from './EditSummary';
@@ -18,6 +19,7 @@ import { EditSummary } from './EditSummary';
 /** Further editors are mounted when they scroll into view, because hundreds at once would block the page. */
 const EAGER_EDITORS = 8;
 const MAX_NAMES = 5;
+const MAX_INDEXED = 12;
 
 /** Says what an edit does, and for whom. */
 function editTitle({ action, version, before, after }: EditReview): string {
@@ -38,6 +40,42 @@ export function Flagged({ tone, edits, sentence }: FlaggedProps): JSX.Element | 
   if (names.length === 0) return null;
   const shown = names.length > MAX_NAMES ? [...names.slice(0, MAX_NAMES), '…'] : names;
   return <Status tone={tone}>{sentence(shown.join(', '))}</Status>;
+}
+
+/** Lists the edits of a change, and scrolls to the `EditSection` of each. */
+export function EditIndex({
+  edits,
+  sections,
+}: {
+  edits: EditReview[];
+  sections: RefObject<HTMLElement | null>;
+}): JSX.Element | null {
+  if (edits.length < 2) return null;
+  function show(position: number): void {
+    const section = sections.current?.querySelectorAll<HTMLElement>('.edit-section')[position];
+    section?.scrollIntoView();
+    section?.focus({ preventScroll: true });
+  }
+  return (
+    <fieldset class="row edit-index" aria-label={text.editIndex}>
+      <Shortened items={[...edits.entries()]} limit={MAX_INDEXED}>
+        {(shown) =>
+          shown.map(([position, edit]) => (
+            <button
+              key={position}
+              type="button"
+              class="link-button"
+              title={dotted(edit.groupName, editTitle(edit))}
+              onClick={() => show(position)}
+            >
+              {edit.dataId}
+              {!edit.after && <Badge tone="bad">{editTitle(edit)}</Badge>}
+            </button>
+          ))
+        }
+      </Shortened>
+    </fieldset>
+  );
 }
 
 interface DiffProps {
@@ -91,7 +129,7 @@ export function EditSection(props: SectionProps): JSX.Element {
   const hasEditor = useWasSeen(element) || position < EAGER_EDITORS;
   const difference = hasEditor ? <EditDiff {...diff} /> : <div class="edit-placeholder" />;
   return (
-    <section ref={element} class="edit-section" aria-label={edit.dataId}>
+    <section ref={element} class="edit-section" aria-label={edit.dataId} tabIndex={-1}>
       <div class="edit-head">
         <h2>{href ? <a href={href}>{edit.dataId}</a> : edit.dataId}</h2>
         {edit.groupName !== 'DEFAULT_GROUP' && <Badge>{edit.groupName}</Badge>}

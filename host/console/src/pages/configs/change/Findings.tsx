@@ -8,6 +8,7 @@ import { endingOf, hasMixedEndings } from '../editor/lines';
 import { editable, isChecked, TYPE_NAMES } from '../model';
 import { describeProblem, problemsOf } from '../problems';
 import { proposalText } from '../proposalText';
+import { Shortened } from '../Shortened';
 import { text } from '../text';
 import type { EditReview, Rebased } from './change';
 
@@ -53,13 +54,20 @@ export function Findings({ edit, isValidated = true }: { edit: EditReview; isVal
   return (
     <>
       {isParsed && after && isChecked(after.type) && <Status tone="good">{text.valid(TYPE_NAMES[after.type])}</Status>}
-      {[...problems.slice(0, SHOWN).entries()].map(([position, problem]) => (
-        <Status key={position} tone={problem.tone}>
-          {describeProblem(problem).join('')}
+      <Shortened items={problems} limit={SHOWN}>
+        {(shown) =>
+          [...shown.entries()].map(([position, problem]) => (
+            <Status key={position} tone={problem.tone}>
+              {describeProblem(problem).join('')}
+            </Status>
+          ))
+        }
+      </Shortened>
+      {refusal && (
+        <Status tone="bad">
+          {hasErrors(edit) ? text.rejected : errorText(new ApiError(refusal, 400, undefined, edit.refusalReason))}
         </Status>
-      ))}
-      {problems.length > SHOWN && <small class="muted">{text.more(problems.length - SHOWN)}</small>}
-      {refusal && <Status tone="bad">{hasErrors(edit) ? text.rejected : errorText(new ApiError(refusal, 400))}</Status>}
+      )}
       {skipped.map(({ plugin, reason, message }) => (
         <Status key={plugin + message} tone="muted">
           {text.skipped(plugin, reason === 'unknown' ? message : label(text.skipReasons, reason))}

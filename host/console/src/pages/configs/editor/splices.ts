@@ -44,6 +44,36 @@ function removals(content: string, { pairs, isFlow }: Mapping, unwanted: Leaves)
   });
 }
 
+function commentTexts({ content, comments }: Outline): string[] {
+  return [...comments].map(([to, from]) => content.slice(from, to).trim());
+}
+
+/**
+ * Removes the comments above pairs that go, which would otherwise describe the next key. Headings stay: the comments
+ * that start the text, and those that the source still has.
+ */
+export function commentRemovals(source: Outline, target: Outline, unwanted: Leaves): Splice[] {
+  const { type, content, sections } = target;
+  const inSource = commentTexts(source);
+  const inTarget = commentTexts(target);
+  const count = (texts: string[], line: string): number => texts.filter((text) => text === line.trim()).length;
+  const isHeading = (line: string): boolean => count(inSource, line) >= count(inTarget, line);
+  function within({ pairs, isFlow }: Mapping): Splice[] {
+    if (isFlow) return [];
+    return pairs.flatMap((pair, index): Splice[] => {
+      if (!leaves([pair]).every((leaf) => unwanted.has(leaf))) return pair.mapping ? within(pair.mapping) : [];
+      const from = lineStart(content, commentedStart(target, pair));
+      const to = lineStart(content, pair.from);
+      // Without the comments next to it, a `#---` would become a separator.
+      const hidesSeparator = type === 'properties' && /^[#!]---\s*$/m.test(content.slice(pairs[index - 1]?.to, to));
+      if (from === 0 || from === to || hidesSeparator) return [];
+      const lines = content.slice(from, to).split(/(?<=\n)/);
+      return [{ from, to, insert: lines.filter(isHeading).join('') }];
+    });
+  }
+  return sections.flatMap(within);
+}
+
 /** Removes leaves from all sections. In properties, no comment ends up next to a `#---`, which would disable it. */
 export function sectionRemovals({ type, content, sections }: Outline, unwanted: Leaves): Splice[] {
   return sections.flatMap((section, index) => {

@@ -4,7 +4,7 @@ import { type Entry, type KeyedText, keyReader } from './keys';
 import { endingOf, withEnding } from './lines';
 import { leaves, type Mapping, type Outline, outlineOf, type Section, type Splice, splice } from './outline';
 import { ALWAYS, covers } from './profiles';
-import { excerpt, insertions, itemReplacement, replacement, sectionRemovals } from './splices';
+import { commentRemovals, excerpt, insertions, itemReplacement, replacement, sectionRemovals } from './splices';
 
 /** Applies splices and reads the result. */
 type Edit = (text: KeyedText, splices: Splice[]) => KeyedText;
@@ -72,7 +72,9 @@ function takeKey(source: KeyedText, target: KeyedText, key: string, edit: Edit):
       return edit(target, itemReplacement(lines, target, old.section, new Set(old.pairs)));
     }
   }
-  const rest = old ? edit(target, sectionRemovals(target, new Set([...old.overridden, ...old.pairs]))) : target;
+  const unwanted = new Set(old && [...old.overridden, ...old.pairs]);
+  const comments = entry ? [] : commentRemovals(source, target, unwanted);
+  const rest = old ? edit(target, [...comments, ...sectionRemovals(target, unwanted)]) : target;
   return entry ? edit(rest, addition(source, entry, rest)) : rest;
 }
 

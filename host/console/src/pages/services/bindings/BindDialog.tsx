@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call, jsonBody, type Schemas } from '../../../api/client';
+import { ApiError, call, jsonBody, type Schemas } from '../../../api/client';
 import { useDefaultNamespace, useNamespaceName } from '../../../api/namespaces';
 import { dotted } from '../../../lib/format';
 import { Async } from '../../../ui/Async';
@@ -15,8 +15,10 @@ import { TIMING } from '../check/TimingFields';
 import { t as checkText } from '../check/text';
 import { useChecker } from '../check/useChecker';
 import { parseMetadata } from '../metadata';
+import { ThresholdField } from '../ThresholdField';
 import { Comparison, needsForce } from './Comparison';
 import { scopeText } from './describe';
+import { isUnknownOption } from './previousRelease';
 import { t } from './text';
 
 const NEW_SCOPE = { namespace: '', group: '*', service: '*', cluster: '*', instances: 'ephemeral', match: '' };
@@ -59,7 +61,7 @@ function parseScope(scope: EnteredScope): Schemas['BindingScope'] {
 
 /** Rewords the refusal of an option by a member of 0.6.0, or beside one. */
 function explainOlderMember(error: Error): never {
-  const isTooNew = /needs release 0\.7\.0|unknown field `(readiness|protectThreshold)`/.test(error.message);
+  const isTooNew = (error instanceof ApiError && error.reason?.code === 'upgrade-required') || isUnknownOption(error);
   throw isTooNew ? new Error(t.needsUpgrade) : error;
 }
 
@@ -123,23 +125,13 @@ export function BindDialog({
       ) : (
         <ScopeFields scope={scope} onInput={setEntered} />
       )}
-      <Async query={useCheckTypes()}>
+      <Async query={useCheckTypes({ readiness })}>
         {(types) => (
-          <CheckerFields types={types} checker={checker}>
+          <CheckerFields types={types} checker={checker} timingHint={t.timingHint}>
             <div class="columns timing">
               <PortField placeholder={t.ownPort} value={port} onInput={setPort} />
               <Field label={t.portKey} name="portKey" hint={t.portKeyHint} value={portKey} onInput={setPortKey} />
-              <Field
-                label={t.threshold}
-                name="protectThreshold"
-                type="number"
-                min={0}
-                max={1}
-                step="any"
-                hint={t.thresholdHint}
-                value={threshold}
-                onInput={setThreshold}
-              />
+              <ThresholdField hint={t.thresholdHint} value={threshold} onInput={setThreshold} />
             </div>
             <Checkbox label={t.readiness} checked={readiness} onChange={setReadiness} />
             <Checkbox label={t.allowEmpty} checked={allowEmpty} onChange={setAllowEmpty} />

@@ -26,7 +26,11 @@ export const t = {
   allNamespaces: tr('All namespaces', '所有命名空间'),
   allServices: tr('All services', '所有服务'),
   instances: tr('Instances', '实例'),
-  kinds: { ephemeral: tr('Ephemeral', '临时实例'), persistent: tr('Persistent', '持久实例'), all: tr('All', '全部') },
+  kinds: { ephemeral: tr('Ephemeral', '临时实例'), persistent: tr('Persistent', '持久化实例'), all: tr('All', '全部') },
+  timingHint: tr(
+    'An empty field uses the value shown. A rule in the node’s settings may give some services another.',
+    '留空则使用所显示的值。节点设置中的规则可能为部分服务指定其他值。',
+  ),
   match: tr('Required metadata', '元数据条件'),
   matchHint: tr(
     'One key=value per line. In names and values, * is a wildcard.',

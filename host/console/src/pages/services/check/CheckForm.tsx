@@ -5,6 +5,7 @@ import { call, type Schemas } from '../../../api/client';
 import { bindingsHref } from '../../../lib/links';
 import { Button } from '../../../ui/Button';
 import { Checkbox, fieldText } from '../../../ui/Field';
+import { ManualLink } from '../../../ui/Manual';
 import { Notice } from '../../../ui/Notice';
 import { MetadataField } from '../MetadataField';
 import { parseMetadata } from '../metadata';
@@ -98,6 +99,22 @@ export function CheckForm(props: Props): JSX.Element {
   const instances = detail.instances.filter(
     ({ clusterName, origin }) => clusterName === cluster.name && origin?.kind !== 'copied',
   );
+  const usesOptions = batches === 'false' || hiding === 'true' || Object.keys(metadata).length > 0;
+  const options = (
+    <>
+      {detail.service.ephemeral && (
+        <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
+      )}
+      {type !== 'NONE' && (
+        <Checkbox
+          label={t.hideFailing}
+          checked={hiding === 'true'}
+          onChange={(isOn) => setHiding(isOn ? 'true' : '')}
+        />
+      )}
+      <MetadataField metadata={metadata} />
+    </>
+  );
   return (
     <div class="columns main-and-side check">
       <form ref={form.ref} class="stack" onSubmit={form.submit}>
@@ -108,35 +125,35 @@ export function CheckForm(props: Props): JSX.Element {
             {t.bound(source.rule ?? '')}
           </Notice>
         )}
-        <CheckerFields types={types} checker={checker} errors={tests?.[0]?.errors} />
-        {detail.service.ephemeral && (
-          <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
-        )}
-        {type !== 'NONE' && (
-          <Checkbox
-            label={t.hideFailing}
-            checked={hiding === 'true'}
-            onChange={(isOn) => setHiding(isOn ? 'true' : '')}
-          />
-        )}
-        <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
-        {!usesOwnPort && <PortField value={port} onInput={setPort} required />}
-        <MetadataField metadata={metadata} />
-        {form.notices}
-        <div class="row">
-          <Button submit variant="primary" missing={missing} disabled={form.isPending}>
-            {t.save(cluster.name)}
-          </Button>
-          {props.cluster.undoable && (
-            <Button
-              icon={Undo2}
-              missing={missing}
-              disabled={form.isPending}
-              onClick={() => form.replace(undo, t.restored)}
-            >
-              {t.restore}
+        <CheckerFields
+          types={types}
+          checker={checker}
+          errors={tests?.[0]?.errors}
+          more={{ fields: options, isUsed: usesOptions }}
+        >
+          <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
+          {!usesOwnPort && <PortField value={port} onInput={setPort} required />}
+        </CheckerFields>
+        <div>
+          <ManualLink page={type === 'SCRIPT' ? 'recipes' : 'healthChecks'} />
+        </div>
+        <div class="stack form-actions">
+          {form.notices}
+          <div class="row">
+            <Button submit variant="primary" missing={missing} disabled={form.isPending}>
+              {detail.clusters.length > 1 ? t.saveFor(cluster.name) : t.save}
             </Button>
-          )}
+            {props.cluster.undoable && (
+              <Button
+                icon={Undo2}
+                missing={missing}
+                disabled={form.isPending}
+                onClick={() => form.replace(undo, t.restored)}
+              >
+                {t.restore}
+              </Button>
+            )}
+          </div>
         </div>
       </form>
       {type !== 'NONE' && (

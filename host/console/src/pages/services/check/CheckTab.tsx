@@ -24,7 +24,7 @@ export function CheckTab({ id, detail }: ServiceProps): JSX.Element {
           />
         </div>
       )}
-      <Async query={useCheckTypes()}>
+      <Async query={useCheckTypes({ ...id, clusterName: cluster.name })}>
         {(types) => (
           <Resettable key={cluster.name} detail={detail}>
             {(form) => <CheckForm {...form} id={id} detail={detail} cluster={cluster} types={types} />}

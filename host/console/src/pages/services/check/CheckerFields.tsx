@@ -1,56 +1,101 @@
 import type { ComponentChildren, ComponentProps, JSX } from 'preact';
-import { label, tr } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
 import { Summary } from '../../../ui/Summary';
+import { bundledText } from '../../plugins/bundledText';
 import type { CheckType, Setting } from './checkTypes';
-import { SUMMARIES } from './chinese';
+import { MoreSettings } from './MoreSettings';
 import { SettingField } from './SettingField';
 import { TimingFields } from './TimingFields';
 import { t } from './text';
 import type { Checker } from './useChecker';
 
+/** The settings that most checks of a bundled type need. Of another type, all settings are shown. */
+const MAIN_SETTINGS = new Map([
+  ['DNS', ['name', 'record']],
+  ['GRPC', ['service', 'tls']],
+  ['HTTP', ['path', 'tls']],
+  ['MYSQL', ['user', 'pwd', 'mode']],
+  ['POSTGRES', ['user', 'password', 'database', 'role']],
+  ['REDIS', ['password', 'role']],
+  ['SCRIPT', ['script', 'secret', 'ports', 'tls']],
+  ['TCP', []],
+]);
+
 interface Props {
   types: CheckType[];
   checker: Checker;
   errors?: { key: string; message: string }[];
-  /** Shown between the timing and the settings, unless the type is `NONE`. */
+  timingHint?: string;
+  /** Fields that are folded with the plugin's other settings, unless one is in use. */
+  more?: { fields: ComponentChildren; isUsed: boolean };
+  /** Shown below the timing, unless the type is `NONE`. */
   children?: ComponentChildren;
 }
 
-/** The type of a check, its timing and the settings of its plugin. */
-export function CheckerFields({ types, checker, errors, children }: Props): JSX.Element {
-  const { type, values } = checker;
+/** The type of a check, the settings of its plugin, and its timing. */
+export function CheckerFields({ types, checker, errors, timingHint, more, children }: Props): JSX.Element {
+  const { type, saved, values } = checker;
   const plugin = types.find(({ name }) => name === type);
   const usesTls = !['false', 'off', 'disabled'].includes(
     values.tls || (plugin?.settings.find(({ key }) => key === 'tls')?.default ?? ''),
   );
   const isRelevant = ({ key }: Setting): boolean => usesTls || !key.startsWith('tls-') || !!values[key];
+  const isMain = (setting: Setting): boolean => {
+    const isCustomised = !!saved[setting.key] && saved[setting.key] !== setting.default;
+    return setting.required || isCustomised || (MAIN_SETTINGS.get(type)?.includes(setting.key) ?? true);
+  };
+  const settings = plugin?.settings.filter(isRelevant) ?? [];
+  const folded = settings.filter((setting) => !isMain(setting));
+  const translated = bundledText('health-check', type);
+  const errorOf = (setting: Setting): string | undefined => errors?.find(({ key }) => key === setting.key)?.message;
+  const fields = (shown: Setting[]): ComponentChildren =>
+    shown.length > 0 && (
+      <div class="columns">
+        {shown.map((setting) => (
+          <SettingField
+            key={`${type} ${setting.key}`}
+            setting={setting}
+            translation={translated?.settings[setting.key]}
+            value={values[setting.key] ?? ''}
+            error={errorOf(setting)}
+            onInput={(value) => checker.setValues({ ...values, [setting.key]: value })}
+          />
+        ))}
+      </div>
+    );
+  const forbidden = plugin?.forbidden ?? [];
+  const restriction = forbidden.length > 0 && <Notice tone="accent">{t.forbidden(forbidden)}</Notice>;
+  const isMainRestricted = settings.some((setting) => isMain(setting) && forbidden.includes(setting.key));
   const names = [...new Set([...types.map(({ name }) => name), type, 'NONE'])];
   return (
     <>
       <Field
         label={t.type}
         name="type"
-        hint={plugin && <Summary text={tr(plugin.summary, label(SUMMARIES, plugin.summary))} />}
+        hint={plugin && <Summary text={translated?.summary ?? plugin.summary} />}
         value={type}
         onInput={checker.setType}
         choices={names.map((id) => ({ id, label: id === 'NONE' ? t.noCheck : id }))}
       />
-      {!!plugin?.forbidden.length && <Notice tone="accent">{t.forbidden(plugin.forbidden)}</Notice>}
-      {type !== 'NONE' && <TimingFields timing={checker.timing} onInput={checker.setTiming} />}
+      {isMainRestricted && restriction}
+      {fields(settings.filter(isMain))}
+      {type !== 'NONE' && (
+        <TimingFields
+          timing={checker.timing}
+          defaults={plugin?.defaultTiming}
+          hint={timingHint}
+          onInput={checker.setTiming}
+        />
+      )}
       {type !== 'NONE' && children}
-      <div class="columns">
-        {plugin?.settings.filter(isRelevant).map((setting) => (
-          <SettingField
-            key={`${type} ${setting.key}`}
-            setting={setting}
-            value={values[setting.key] ?? ''}
-            error={errors?.find(({ key }) => key === setting.key)?.message}
-            onInput={(value) => checker.setValues({ ...values, [setting.key]: value })}
-          />
-        ))}
-      </div>
+      {(more || folded.length > 0) && (
+        <MoreSettings needsLook={!!more?.isUsed || folded.some(errorOf)}>
+          {!isMainRestricted && restriction}
+          {fields(folded)}
+          {more?.fields}
+        </MoreSettings>
+      )}
     </>
   );
 }

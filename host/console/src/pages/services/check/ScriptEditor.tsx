@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { Editor } from '../../configs/editor/Editor';
 import type { Problem } from '../../configs/problems';
+import { RecipeField } from './RecipeField';
 
 interface Props {
   value: string;
@@ -16,5 +17,10 @@ export function ScriptEditor({ value, error, onInput }: Props): JSX.Element {
     const line = Number(error?.match(/^line (\d+): /)?.[1] ?? 1);
     return error ? [{ tone: 'bad', message: error.replace(/^line \d+: /, ''), line }] : [];
   }, [error]);
-  return <Editor layout="edit" type="rhai" value={value} problems={problems} onChange={onInput} />;
+  return (
+    <>
+      <RecipeField script={value} onInput={onInput} />
+      <Editor layout="edit" type="rhai" value={value} problems={problems} onChange={onInput} />
+    </>
+  );
 }

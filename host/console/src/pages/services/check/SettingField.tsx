@@ -1,14 +1,15 @@
 import type { JSX } from 'preact';
-import { label, language } from '../../../lib/i18n';
+import { label } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Summary } from '../../../ui/Summary';
 import { useLazy } from '../../configs/useLazy';
+import type { SettingText } from '../../plugins/bundledText';
 import type { Setting } from './checkTypes';
-import { SETTINGS } from './chinese';
 import { t } from './text';
 
 interface Props {
   setting: Setting;
+  translation?: SettingText;
   value: string;
   error: string | undefined;
   onInput: (value: string) => void;
@@ -36,11 +37,12 @@ function ScriptField({ label, hint, ...state }: Omit<Props, 'setting'> & { label
 }
 
 /** The control for one setting of a plugin. An empty value stands for the default. */
-export function SettingField({ setting: { key, kind, required, summary, ...setting }, ...state }: Props): JSX.Element {
-  const [name, hint] = (language === 'zh' && Object.hasOwn(SETTINGS, summary) && SETTINGS[summary]) || [
-    undefined,
-    summary,
-  ];
+export function SettingField({
+  setting: { key, kind, required, summary, ...setting },
+  translation,
+  ...state
+}: Props): JSX.Element {
+  const [name, hint] = translation ?? [undefined, summary];
   const shared = {
     ...state,
     label: name ? `${name}（${key}）` : inWords(key),

@@ -2,9 +2,10 @@ import { Play } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useAction } from '../../../api/action';
 import { call, type Input, type Schemas } from '../../../api/client';
+import { causeText } from '../../../health/causeText';
 import { outcomeTone } from '../../../health/HealthStatus';
 import { outcomes } from '../../../health/text';
-import { address } from '../../../lib/format';
+import { address, dotted } from '../../../lib/format';
 import { Button } from '../../../ui/Button';
 import { Card } from '../../../ui/Card';
 import { ErrorNotice } from '../../../ui/ErrorState';
@@ -34,11 +35,15 @@ interface Props {
 }
 
 function Verdict({ outcome, code, message, facts, durationMillis }: Schemas['CheckTestResult']): JSX.Element {
+  const cause = causeText(code, message);
+  const otherFacts = Object.entries(facts).filter(([name, value]) => !cause.includes(`${name} ${value}`));
   return (
     <div>
-      <Status tone={outcomeTone(outcome)}>{outcomes[outcome]}</Status> {code && <code>{code}</code>} {message}{' '}
-      <span class="muted">{durationMillis} ms</span>
-      <Tags values={facts} />
+      <Status tone={outcomeTone(outcome)}>{outcomes[outcome]}</Status>
+      <div class="secondary" title={code}>
+        {dotted(cause, `${durationMillis} ms`)}
+      </div>
+      {otherFacts.length > 0 && <Tags values={Object.fromEntries(otherFacts)} />}
     </div>
   );
 }

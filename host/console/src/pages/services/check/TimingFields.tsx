@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import type { Schemas } from '../../../api/client';
 import { Field } from '../../../ui/Field';
 import { t } from './text';
 
@@ -24,17 +25,27 @@ export function splitTiming(metadata: Metadata): [timing: Metadata, rest: Metada
   return [part(true), part(false)];
 }
 
-export function TimingFields({
-  timing,
-  onInput,
-}: {
+type Defaults = Schemas['DefaultCheckTiming'];
+
+function defaultText(defaults: Defaults, property: (typeof TIMING)[number]['property']): string {
+  if (property !== 'intervalMillis') return String(defaults[property]);
+  const { minIntervalMillis: min, maxIntervalMillis: max } = defaults;
+  return min < max ? `${min}–${max}` : String(min);
+}
+
+interface Props {
   timing: Metadata;
+  /** Members of 0.6.0 do not send them. */
+  defaults: Defaults | null | undefined;
+  hint?: string;
   onInput: (timing: Metadata) => void;
-}): JSX.Element {
+}
+
+export function TimingFields({ timing, defaults, hint = t.timingHint, onInput }: Props): JSX.Element {
   return (
     <>
       <div class="columns timing">
-        {TIMING.map(({ key, label, min, max }) => (
+        {TIMING.map(({ key, property, label, min, max }) => (
           <Field
             key={key}
             label={label}
@@ -42,13 +53,13 @@ export function TimingFields({
             max={max}
             name={key}
             type="number"
-            placeholder={t.byDefault('')}
+            placeholder={defaults ? defaultText(defaults, property) : t.byDefault('')}
             value={timing[key] ?? ''}
             onInput={(value) => onInput({ ...timing, [key]: value })}
           />
         ))}
       </div>
-      <small class="muted">{t.timingHint}</small>
+      <small class="muted">{hint}</small>
     </>
   );
 }

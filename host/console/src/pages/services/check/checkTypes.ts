@@ -1,13 +1,16 @@
 import type { UseQueryResult } from '@tanstack/preact-query';
-import type { Schemas } from '../../../api/client';
+import type { Input, Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
 
 export type Setting = Schemas['PluginSetting'];
 export type CheckType = Schemas['CheckType'];
 export type Values = Record<string, string>;
 
-export function useCheckTypes(): UseQueryResult<CheckType[]> {
-  return useApi('/v3/admin/muster/check/types', {});
+const ROUTE = '/v3/admin/muster/check/types';
+
+/** `subject` selects the rules from which the default timing comes. */
+export function useCheckTypes(subject: Input<typeof ROUTE, 'get'>): UseQueryResult<CheckType[]> {
+  return useApi(ROUTE, subject, { keepPrevious: true });
 }
 
 /** Returns the settings of a checker as the values of a form. */

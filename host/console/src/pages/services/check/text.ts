@@ -48,9 +48,11 @@ export const t = {
     (cause) => `健康检查已保存，但服务没有实例后可能被删除。请再次保存。${cause}`,
   ),
   restored: tr('The previous check is restored', '已恢复上一个检查'),
-  save: tr(
-    (cluster: string) => `Save for ${cluster}`,
-    (cluster) => `保存到 ${cluster}`,
+  more: tr('More settings', '更多设置'),
+  save: tr('Save check', '保存检查'),
+  saveFor: tr(
+    (cluster: string) => `Save for cluster ${cluster}`,
+    (cluster) => `保存到集群 ${cluster}`,
   ),
   test: tr('Test now', '立即测试'),
   testText: tr(
@@ -72,8 +74,17 @@ export const t = {
   ),
   faults: tr('If the instance breaks', '实例故障时的结果'),
   faultsText: tr(
-    'The results for simulated faults. Only a failure makes an instance unhealthy.',
-    '以下是模拟故障时的检查结果。只有失败才会使实例变为不健康。',
+    'These faults are simulated. Only a detected fault makes an instance unhealthy.',
+    '以下故障是模拟的。只有能发现的故障才会使实例变为不健康。',
+  ),
+  detected: tr('Detected', '能发现'),
+  missed: tr('Not detected', '不能发现'),
+  onlyWarns: tr('Only a warning', '仅警告'),
+  recipe: tr('Start from a recipe', '从示例开始'),
+  ownScript: tr('Your own script', '自己的脚本'),
+  recipeNeeds: tr(
+    (settings: string[]) => `This recipe also needs the settings below: ${settings.join(', ')}.`,
+    (settings) => `此示例还需要下方的设置：${settings.join('、')}。`,
   ),
   now: tr('Now', '当前'),
   wouldBe: tr('Would be', '保存后'),
@@ -88,5 +99,8 @@ export const t = {
   timeout: tr('Timeout (ms)', '超时（毫秒）'),
   fall: tr('Failures until unhealthy', '连续失败几次判为不健康'),
   rise: tr('Passes until healthy', '连续通过几次判为健康'),
-  timingHint: tr('An empty field uses the rules in the node’s settings.', '留空则使用节点设置中的规则。'),
+  timingHint: tr(
+    'An empty field uses the value shown, from the node’s settings.',
+    '留空则使用所显示的值，它来自节点的设置。',
+  ),
 };

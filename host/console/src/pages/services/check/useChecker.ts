@@ -6,6 +6,8 @@ import { storedValues, type Values } from './checkTypes';
 export interface Checker {
   type: string;
   setType(type: string): void;
+  /** The saved values, if the saved check has this type. */
+  saved: Values;
   values: Values;
   setValues(values: Values): void;
   timing: Values;
@@ -18,5 +20,6 @@ export function useChecker(stored: Schemas['HealthChecker'], storedTiming: Value
   const [valuesByType, setValuesByType] = useState({ [type]: storedValues(stored) });
   const [timing, setTiming] = useState(storedTiming);
   const setValues = (values: Values): void => setValuesByType({ ...valuesByType, [type]: values });
-  return { type, setType, values: valuesByType[type] ?? {}, setValues, timing, setTiming };
+  const saved = type === stored.type ? storedValues(stored) : {};
+  return { type, setType, saved, values: valuesByType[type] ?? {}, setValues, timing, setTiming };
 }

@@ -1,6 +1,7 @@
 import { Clock, Shield, Users } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
+import { causeText } from '../../../health/causeText';
 import { outcomeTone } from '../../../health/HealthStatus';
 import { causes, health, outcomes } from '../../../health/text';
 import { ago, duration, percent } from '../../../lib/format';
@@ -21,7 +22,7 @@ function CheckSteps({ healthy, probe, profile, judgedBy, time, list }: Explanati
     <>
       <Step tone={outcomeTone(last.outcome)} title={t.lastCheck(outcomes[last.outcome])} aside={ago(last.time, time)}>
         <div>
-          <code>{last.message || last.code}</code>
+          <code title={last.message}>{causeText(last.code, last.message)}</code>
         </div>
         {last.outcome === 'inconclusive' && t.inconclusive} {judgedBy && t.checkedBy(judgedBy)}
       </Step>
@@ -32,7 +33,7 @@ function CheckSteps({ healthy, probe, profile, judgedBy, time, list }: Explanati
       )}
       {judgedBy && profile.secondOpinions.value > 0 && (
         <Step tone="muted" icon={Users} title={t.opinions}>
-          {t.opinionsText(profile.secondOpinions.value, probe.contested)}
+          {t.opinionsText(profile.secondOpinions.value)} {probe.contested > 0 && t.contested(probe.contested)}
         </Step>
       )}
       {profile.flapHalfLife.value > 0 && (

@@ -1,5 +1,6 @@
 import { Fragment, type JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
+import { causeText } from '../../../health/causeText';
 import { outcomeTone } from '../../../health/HealthStatus';
 import { outcomes } from '../../../health/text';
 import { dotted, latency, number, preciseTime } from '../../../lib/format';
@@ -18,7 +19,9 @@ export function RecentChecks({ probe, checker }: Schemas['InstanceExplanation'])
       <div class="recent-checks">
         {probe.history.map(({ outcome, code, count, since }) => (
           <Fragment key={since}>
-            <Status tone={outcomeTone(outcome)}>{dotted(outcomes[outcome], outcome !== 'passed' && code)}</Status>
+            <Status tone={outcomeTone(outcome)}>
+              {dotted(outcomes[outcome], outcome !== 'passed' && causeText(code))}
+            </Status>
             <span class="secondary">× {number(count)}</span>
             <span class="muted">{preciseTime(since)}</span>
           </Fragment>

@@ -59,9 +59,12 @@ export const t = {
   ),
   opinions: tr('Other members must agree', '需要其他节点确认'),
   opinionsText: tr(
-    (asked: number, contested: number) =>
-      `Up to ${plural(asked, 'member')} repeat a failed check. They did not confirm ${plural(contested, 'failure')}.`,
-    (asked, contested) => `最多 ${asked} 个节点会复查失败的检查，其中 ${contested} 次失败未被确认。`,
+    (asked: number) => `A failed check is repeated by up to ${plural(asked, 'other member')}.`,
+    (asked) => `最多 ${asked} 个其他节点会复查失败的检查。`,
+  ),
+  contested: tr(
+    (count: number) => `${plural(count, 'failure was', 'failures were')} not confirmed.`,
+    (count) => `有 ${count} 次失败未被确认。`,
   ),
   held: tr('Flap damping is holding it', '被抖动抑制'),
   notHeld: tr('Flap damping is not holding it', '未被抖动抑制'),
