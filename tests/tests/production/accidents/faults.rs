@@ -2,6 +2,7 @@
 
 use super::Random;
 use super::applications::{Applications, HEARTBEATING};
+use super::lookup::{DEFECTS, Defect, LOOKUPS, Lookup, restart_slowly};
 use super::oracle::Standing;
 use super::power_cut::{LastWrite, cut_power};
 use super::site::{CONFIGS, Site, get, others, send};
@@ -41,6 +42,8 @@ pub(super) enum Fault {
     Removed(usize),
     /// All members restart in turn, beginning with this one.
     RollingRestart(usize),
+    /// It stops, and returns after the others have declared it down.
+    Restart(usize),
     Killed(usize),
     /// It starts without data, and cannot reach the others.
     EmptyDisk(usize),
@@ -68,6 +71,8 @@ pub(super) enum Fault {
     ForeignMember,
     /// The clock is off by this many seconds.
     Clock(usize, i64),
+    /// All members use this lookup, whose sources have a defect. The member is its victim.
+    Lookup(Lookup, Defect, usize),
 }
 
 impl Fault {
@@ -112,6 +117,20 @@ impl Fault {
         first.into_iter().chain([second]).collect()
     }
 
+    /// Returns a faulty lookup, followed by restarts. 20 consecutive seeds cover every pair of lookup and
+    /// defect, and 60 cover each pair with each kind of restart.
+    pub(super) fn generate_for_lookup(seed: u64, leader: usize) -> Vec<Self> {
+        let victim = (leader + Random(seed).below(3)) % 3;
+        let index = usize::try_from(seed).expect("a small seed");
+        let lookup = Self::Lookup(LOOKUPS[index % LOOKUPS.len()], DEFECTS[index % DEFECTS.len()], victim);
+        let [second, third] = others(victim).map(Self::Restart);
+        match seed % 3 {
+            0 => vec![lookup, Self::Restart(victim)],
+            1 => vec![lookup, Self::PowerCut(victim, LastWrite::Publish)],
+            _ => vec![lookup, Self::Restart(victim), second, third],
+        }
+    }
+
     /// Returns whether the fault or its repair may cost `member` its readiness.
     pub(super) fn affects(self, member: usize) -> bool {
         match self {
@@ -121,6 +140,7 @@ impl Fault {
             | Self::MissedKey(hit)
             | Self::RolledBack(hit)
             | Self::Removed(hit)
+            | Self::Restart(hit)
             | Self::Killed(hit)
             | Self::EmptyDisk(hit)
             | Self::SlowDisk(hit)
@@ -136,21 +156,24 @@ impl Fault {
             | Self::ProxyRestarts
             | Self::DeadDirectory
             | Self::ForeignMember
-            | Self::Clock(..) => false,
+            | Self::Clock(..)
+            | Self::Lookup(..) => false,
         }
     }
 
-    /// Returns the standing that the manual states for the member with this fault, if it states one.
-    pub(super) fn outcome(self) -> Option<(usize, Standing)> {
+    /// Returns the standings that the manual states for members during this fault.
+    pub(super) fn outcomes(self) -> Vec<(usize, Standing)> {
         match self {
-            Self::Outage(member) | Self::IsolatedRestart(member) => Some((member, Standing::Isolated)),
+            Self::Outage(member) | Self::IsolatedRestart(member) => vec![(member, Standing::Isolated)],
             Self::HungDisk(member)
             | Self::MistypedSecret(member)
             | Self::MissedKey(member)
             | Self::RolledBack(member)
             | Self::Removed(member)
-            | Self::EmptyDisk(member) => Some((member, Standing::Unfit)),
-            _ => None,
+            | Self::EmptyDisk(member) => vec![(member, Standing::Unfit)],
+            // The oracle excuses an isolated member, but a lookup must isolate none.
+            Self::Lookup(..) => (0..MEMBERS.len()).map(|member| (member, Standing::Fit)).collect(),
+            _ => Vec::new(),
         }
     }
 
@@ -193,6 +216,7 @@ impl Fault {
                     site.wait_healthy(super::oracle::BOUND);
                 }
             }
+            Self::Restart(member) => restart_slowly(site, member),
             Self::Killed(member) => deployment.kill(MEMBERS[member]),
             Self::EmptyDisk(member) => site.restart(member, || {
                 site.wipe_data(member);
@@ -236,6 +260,7 @@ impl Fault {
             Self::DeadDirectory => deployment.kill("ldap"),
             Self::ForeignMember => start_spare(site),
             Self::Clock(member, seconds) => site.machines[member].set_clock_offset(seconds),
+            Self::Lookup(lookup, defect, victim) => lookup.inject(site, defect, victim),
         }
     }
 
@@ -299,13 +324,14 @@ impl Fault {
                 site.machines.iter().for_each(|machine| machine.delay_syncs(Duration::ZERO));
                 site.start_member(leader);
             }
-            Self::RollingRestart(_) | Self::PowerCut(..) | Self::ProxyRestarts => {}
+            Self::RollingRestart(_) | Self::Restart(_) | Self::PowerCut(..) | Self::ProxyRestarts => {}
             Self::DeadDirectory => deployment.start("ldap", &[]),
             Self::ForeignMember => {
                 deployment.kill(SPARE);
                 std::fs::remove_dir_all(deployment.path(SPARE)).expect("the spare is removed");
             }
             Self::Clock(member, _) => site.machines[member].set_clock_offset(0),
+            Self::Lookup(lookup, ..) => lookup.repair(site),
         }
     }
 }
@@ -380,9 +406,9 @@ fn start_spare(site: &Site) {
         });
     };
     await_reply(200, "ok");
-    // A restored node yields to a quorum of the members that it lists.
+    // A restored node yields to a listed member that has a quorum.
     edit("cluster.conf", &|own| format!("{members}{own}"));
-    await_reply(503, "the other members reject it");
+    await_reply(503, "has yielded to");
 }
 
 fn register_at_spare(site: &Site) -> Reply {

@@ -7,39 +7,36 @@
 
 mod applications;
 mod faults;
+mod lookup;
 mod machine;
 mod oracle;
 mod power_cut;
 mod progress;
+mod seeds;
 mod site;
 mod writes;
 
 use applications::Applications;
-use faults::{Fault, MEMBER_KINDS};
+use faults::Fault;
 use muster_tests::process::build_dir;
 use muster_tests::production::MEMBERS;
 use muster_tests::wait::{ensure, now_ms, pause};
 use muster_tests::{Stopwatch, eventually};
 use oracle::{BOUND, Oracle, Standing, UNFIT_BOUND};
+use seeds::{DEFAULT_SEEDS, Seed, parse_seeds};
 use site::Site;
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use writes::Writes;
 
-/// The seeds that run by default: a rolling restart, a kill, a full disk, a freeze and two power cuts.
-/// The suite `accidents` runs `all`.
-const SEEDS: &str = "6,8,10,79,17,40";
 /// Longer than a member must lag or differ to be reported.
 const HEALTHY_DURATION: Duration = Duration::from_secs(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// Shorter than the 5 s of SDKs, to leave time for a member that does not respond.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-
-/// A seed, or `None` for a run without faults.
-type Seed = Option<u64>;
 
 /// A small seeded generator (SplitMix64).
 struct Random(u64);
@@ -96,15 +93,15 @@ impl Drill<'_> {
     fn run(&self, seed: Seed) {
         self.wait_all_fit();
         self.oracle.take_unfit();
-        let faults = seed.map(|seed| Fault::generate(seed, self.site.leader())).unwrap_or_default();
-        report(&format!("seed {}: {faults:?}; {} leads", seed_name(seed), self.site.leader()));
-        let writes = Writes::new(self.site, seed.unwrap_or_default());
+        let faults = seed.faults(self.site.leader());
+        report(&format!("seed {seed}: {faults:?}; {} leads", self.site.leader()));
+        let writes = Writes::new(self.site, seed.number());
         repeat_during(
             WRITE_INTERVAL,
             |member| writes.write(member),
             || match seed {
-                Some(_) => self.suffer(&faults),
-                None => self.stay_healthy(),
+                Seed::Member(_) | Seed::Lookup(_) => self.suffer(&faults),
+                Seed::Healthy => self.stay_healthy(),
             },
         );
         eventually(BOUND, || writes.verify());
@@ -131,7 +128,7 @@ impl Drill<'_> {
         };
         let have_outcome = || {
             let standings = self.oracle.standings();
-            faults.iter().filter_map(|fault| fault.outcome()).try_for_each(|(member, standing)| {
+            faults.iter().flat_map(|fault| fault.outcomes()).try_for_each(|(member, standing)| {
                 ensure(standings[member] == standing, || {
                     format!("{} is not {standing:?}: {standings:?}", MEMBERS[member])
                 })
@@ -197,7 +194,7 @@ impl Drill<'_> {
 
     fn report_failure(&self, seed: Seed) {
         self.oracle.check_history().unwrap_or_else(|violations| report(&violations));
-        let dir = build_dir().with_file_name("test-logs").join(format!("accidents-{}", seed_name(seed)));
+        let dir = build_dir().with_file_name("test-logs").join(format!("accidents-{seed}"));
         // An earlier run may have left some.
         let _ = std::fs::remove_dir_all(&dir);
         std::fs::create_dir_all(&dir).expect("target is writable");
@@ -208,7 +205,7 @@ impl Drill<'_> {
             .residents
             .iter()
             .for_each(|resident| resident.client.save_logs(&dir.join(&resident.name)));
-        report(&format!("seed {} FAILED; the logs are in {}", seed_name(seed), dir.display()));
+        report(&format!("seed {seed} FAILED; the logs are in {}", dir.display()));
     }
 }
 
@@ -234,39 +231,13 @@ fn run_until_failure(seeds: &mut VecDeque<Seed>) -> Option<Seed> {
     )
 }
 
-fn seed_name(seed: Seed) -> String {
-    seed.map_or_else(|| "healthy".to_owned(), |seed| seed.to_string())
-}
-
-/// Parses a list of numbers, ranges such as `0..50`, `healthy`, and `all`: `healthy` and a seed for each kind.
-fn parse_seeds(list: &str) -> VecDeque<Seed> {
-    let number = |text: &str| text.parse::<u64>().expect("a number in SEEDS");
-    let parse = |item: &str| match item.split_once("..") {
-        Some((first, end)) => (number(first)..number(end)).map(Some).collect(),
-        None if item == "all" => [None].into_iter().chain((0..MEMBER_KINDS).map(Some)).collect(),
-        None => vec![(item != "healthy").then(|| number(item))],
-    };
-    list.split(',').flat_map(parse).collect()
-}
-
-#[test]
-fn seeds_cover_different_kinds_of_member_faults() {
-    let kinds = |list: &str| -> HashSet<_> {
-        let faults =
-            parse_seeds(list).into_iter().flatten().filter_map(|seed| Fault::generate(seed, 0).pop());
-        faults.map(|fault| std::mem::discriminant(&fault)).collect()
-    };
-    assert!(kinds(SEEDS).len() >= 4);
-    assert_eq!(kinds("all"), kinds("0..1000"));
-}
-
 #[test]
 fn clients_are_served_through_seeded_faults() {
     #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
-    let mut seeds = parse_seeds(&std::env::var("SEEDS").unwrap_or_else(|_| SEEDS.to_owned()));
+    let mut seeds = parse_seeds(&std::env::var("SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.to_owned()));
     let mut failed = Vec::new();
     while !seeds.is_empty() {
-        failed.extend(run_until_failure(&mut seeds).map(seed_name));
+        failed.extend(run_until_failure(&mut seeds).map(|seed| seed.to_string()));
     }
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
 }

@@ -1,5 +1,6 @@
 //! The deployment on its machines, and what an operator does with it.
 
+use super::lookup::Sources;
 use super::machine::Machine;
 use muster_tests::http::Https;
 use muster_tests::node::START_DEADLINE;
@@ -20,6 +21,7 @@ pub(super) const CONFIGS: &str = "/v1/cs/configs?tenant=prod&group=G";
 pub(super) struct Site {
     pub(super) deployment: Deployment,
     pub(super) machines: [Machine; 3],
+    pub(super) sources: [Sources; 3],
     pub(super) members: [Https; 3],
     pub(super) proxy: Https,
     /// The administrator's token.
@@ -36,6 +38,7 @@ impl Site {
         let machines = Machine::all(&deployment);
         deployment.start_all(|member| deployment.start(MEMBERS[member], &machines[member].environment));
         Self {
+            sources: MEMBERS.map(|_| Sources::open()),
             members: MEMBERS.map(|member| deployment.https(member)),
             proxy: deployment.https("nginx"),
             administrator: deployment.log_in(MEMBERS[0], "nacos").expect("the administrator logs in"),
