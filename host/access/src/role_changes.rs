@@ -65,7 +65,7 @@ impl AccessControl {
             return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
         }
         match self.change_roles(AccessCommand::Grant { role: role.clone(), permission }).await?.0 {
-            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("role {role} not found!"))),
+            UpdateOutcome::Missing => Err(AccessError::RoleNotFound(role)),
             UpdateOutcome::Done => Ok(()),
         }
     }

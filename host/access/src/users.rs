@@ -4,7 +4,7 @@ use super::directory_logins::DirectoryLogins;
 use super::identities::IdentityCache;
 use super::monitor::LoginMonitor;
 use super::nacos_tokens::changed_password_epoch;
-use super::passwords::PasswordError;
+use super::passwords::{MAX_PASSWORD_BYTES, PasswordError};
 use super::renewals::{Renewal, Renewals, identity_epoch};
 use super::subject::Subject;
 use super::unwritten_logins::UnwrittenLogins;
@@ -14,6 +14,7 @@ use super::{
 };
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::{
@@ -64,12 +65,52 @@ pub enum AccessError {
     /// The permission is invalid.
     #[error(transparent)]
     Permission(#[from] InvalidPermission),
-    /// The change conflicts with the stored state.
+    /// The user to create exists.
+    #[error("user '{0}' already exist!")]
+    UserExists(String),
+    /// The user to change does not exist.
+    #[error("user {0} not exist!")]
+    UserNotFound(String),
+    /// The user who is to get a role does not exist.
+    #[error("user '{0}' not found!")]
+    AssigneeNotFound(String),
+    /// The role does not exist.
+    #[error("role {0} not found!")]
+    RoleNotFound(String),
+    /// The API key to create exists.
+    #[error("API key {0} already exists")]
+    KeyExists(String),
+    /// The change conflicts with the stored state in another way.
     #[error("{0}")]
     Rejected(String),
     /// The change could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
+}
+
+impl HasReason for AccessError {
+    fn reason(&self) -> Option<ErrorReason> {
+        Some(match self {
+            Self::Blank(field) => ErrorReason::ParameterMissing { parameter: (*field).into() },
+            Self::InvalidName => ErrorReason::InvalidAccountName { max: MAX_NAME_CHARS },
+            Self::Password(PasswordError::Blank) => ErrorReason::PasswordBlank,
+            Self::Password(PasswordError::TooLong) => {
+                ErrorReason::PasswordTooLong { max: MAX_PASSWORD_BYTES }
+            }
+            Self::Password(PasswordError::WellKnown) => ErrorReason::PasswordWellKnown,
+            Self::UserExists(user) => ErrorReason::UserExists { user: user.clone() },
+            Self::UserNotFound(user) | Self::AssigneeNotFound(user) => {
+                ErrorReason::UserNotFound { user: user.clone() }
+            }
+            Self::RoleNotFound(role) => ErrorReason::RoleNotFound { role: role.clone() },
+            Self::KeyExists(name) => ErrorReason::ApiKeyExists { name: name.clone() },
+            Self::Propose(error) => error.kind().reason()?,
+            Self::InvalidGroup
+            | Self::Password(PasswordError::Hash)
+            | Self::Permission(_)
+            | Self::Rejected(_) => return None,
+        })
+    }
 }
 
 /// Parameters of a new API key.
@@ -341,7 +382,7 @@ impl AccessControl {
         let user = self.new_user(&name, password, [ADMINISTRATOR.to_owned()].into()).await?;
         let create = self.propose(AccessCommand::CreateUser { name: name.clone(), user });
         match AuditContext::new(actor, self.0.clock.date()).scope(create).await? {
-            CreateAdminOutcome::Exists => Err(AccessError::Rejected(format!("user '{name}' already exist!"))),
+            CreateAdminOutcome::Exists => Err(AccessError::UserExists(name)),
             CreateAdminOutcome::Forbidden => {
                 Err(AccessError::Rejected("have admin user cannot use it".into()))
             }
@@ -357,7 +398,7 @@ impl AccessControl {
         let name = validate_name(name, "username")?;
         let user = self.new_user(&name, password, BTreeSet::new()).await?;
         match self.propose(AccessCommand::CreateUser { name: name.clone(), user }).await? {
-            CreateOutcome::Exists => Err(AccessError::Rejected(format!("user '{name}' already exist!"))),
+            CreateOutcome::Exists => Err(AccessError::UserExists(name)),
             CreateOutcome::Done => Ok(()),
         }
     }
@@ -376,7 +417,7 @@ impl AccessControl {
         let command =
             AccessCommand::SetPassword { name: name.to_owned(), password, epoch: changed_password_epoch() };
         match self.propose(command).await? {
-            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("user {name} not exist!"))),
+            UpdateOutcome::Missing => Err(AccessError::UserNotFound(name.into())),
             UpdateOutcome::Done => Ok(()),
         }
     }
@@ -401,7 +442,7 @@ impl AccessControl {
             }
         };
         match self.propose(command).await? {
-            AssignRoleOutcome::Missing => Err(AccessError::Rejected(format!("user '{user}' not found!"))),
+            AssignRoleOutcome::Missing => Err(AccessError::AssigneeNotFound(user.into())),
             AssignRoleOutcome::Exists => {
                 Err(AccessError::Rejected(format!("user '{user}' already bound to the role '{role}'!")))
             }
@@ -420,7 +461,7 @@ impl AccessControl {
         let (text, digest) = files::generate_api_key();
         let key = ApiKey { digest, permissions, expires_at, creator, created: self.0.clock.date() };
         match self.propose(AccessCommand::CreateKey { name: name.clone(), key }).await? {
-            CreateOutcome::Exists => Err(AccessError::Rejected(format!("API key {name} already exists"))),
+            CreateOutcome::Exists => Err(AccessError::KeyExists(name)),
             CreateOutcome::Done => Ok(text),
         }
     }

@@ -9,3 +9,6 @@ pub const REDACTED_HEADER: &str = "muster-redacted";
 /// The number of roles that a request has deleted with their last user, because a member may run release
 /// 0.6.0. Absent if there are none.
 pub const LOST_ROLES_HEADER: &str = "muster-lost-roles";
+
+/// The reason of an error, as JSON.
+pub const ERROR_REASON_HEADER: &str = "muster-error-reason";

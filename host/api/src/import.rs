@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 pub const MAX_PLANNED_SCOPES: usize = 100_000;
 /// The start of the error of [`PutSeeds`] if the other members have applied it.
 ///
-/// The wording is part of the API: the error has Nacos's general code, and importers and nodes of release
-/// 0.5.0 have nothing else to tell it by.
+/// The wording is part of the API: importers and nodes up to release 0.6.0 know no error reasons.
 pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 
 routes! {

@@ -25,6 +25,7 @@ pub mod naming;
 pub mod openapi;
 pub mod overview;
 pub mod plugins;
+pub mod reasons;
 #[cfg(test)]
 mod reference;
 mod route;

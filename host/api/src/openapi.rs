@@ -1,6 +1,8 @@
 //! The OpenAPI document.
 
 use crate::common::{AccessDenial, ErrorBody};
+use crate::headers::ERROR_REASON_HEADER;
+use crate::reasons::ErrorReason;
 use crate::{FAMILIES, Input, Method, Output, Route};
 use muster_core::access::AccessRequirement;
 use schemars::generate::SchemaSettings;
@@ -75,9 +77,11 @@ pub fn document(context_path: &str) -> Value {
         }
     }
     let mut schemas = generators.responses;
+    let reason = json!({"content": {JSON: {"schema": schemas.subschema_for::<ErrorReason>()}}});
     let response = |description: &str, schema: Schema| {
         json!({
             "description": description,
+            "headers": {ERROR_REASON_HEADER: reason},
             "content": {JSON: {"schema": schema}},
         })
     };

@@ -1,7 +1,8 @@
-//! Generates the reference of the routes.
+//! Generates the references of the routes and of the error reasons.
 
 use crate::FAMILIES;
 use crate::openapi::{Generators, Operation};
+use crate::reasons::ErrorReason;
 use serde_json::Value;
 use std::fmt::Write;
 
@@ -39,9 +40,33 @@ fn route_reference_is_up_to_date() {
             .unwrap();
         routes.iter().for_each(|describe| writeln!(page, "{}", row(&describe(&mut generators))).unwrap());
     }
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/admin-routes.md");
-    if std::fs::read_to_string(path).ok().as_ref() != Some(&page) {
-        std::fs::write(path, page).unwrap();
+    assert_up_to_date("admin-routes.md", &page);
+}
+
+#[test]
+fn reason_reference_is_up_to_date() {
+    let mut page = String::from(
+        "# Error reasons\n\n\
+         <!-- Generated from host/api by `cargo test -p muster-api reference`. -->\n\n\
+         These are the values of the [header `Muster-Error-Reason`](admin-api.md#error-reasons). A `service` \
+         is `GROUP@@NAME`.\nA `cause` is another reason, or `null` if the cause has none.\n\n\
+         | `code` | arguments | meaning |\n|---|---|---|\n",
+    );
+    for reason in schemars::schema_for!(ErrorReason).as_value()["oneOf"].as_array().unwrap() {
+        let properties = reason["properties"].as_object().unwrap();
+        let code = properties["code"]["const"].as_str().unwrap();
+        let names = properties.keys().filter(|name| *name != "code");
+        let arguments = names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+        let meaning = cell(reason["description"].as_str().expect("a doc comment"));
+        writeln!(page, "| `{code}` | {arguments} | {meaning} |").unwrap();
+    }
+    assert_up_to_date("error-reasons.md", &page);
+}
+
+fn assert_up_to_date(name: &str, page: &str) {
+    let path = format!("{}/../docs/reference/{name}", env!("CARGO_MANIFEST_DIR"));
+    if std::fs::read_to_string(&path).ok().as_deref() != Some(page) {
+        std::fs::write(&path, page).unwrap();
         panic!("{path} was outdated and has been rewritten; commit it");
     }
 }

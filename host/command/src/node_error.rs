@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use muster_api::codes::RESOURCE_NOT_FOUND;
+use muster_api::reasons::ErrorReason;
 use muster_client::CertificateError;
 
 /// A failed request, as the user is told about it.
@@ -25,6 +26,7 @@ pub enum NodeError {
     Rejected {
         status: StatusCode,
         code: Option<u64>,
+        reason: Option<Box<ErrorReason>>,
         message: String,
         /// Whether the response has no known form, so that it may not be from a node.
         is_unexpected: bool,
@@ -64,6 +66,11 @@ impl NodeError {
     /// Returns whether the node has refused the request with `expected`.
     pub fn has_code(&self, expected: muster_api::codes::ResultCode) -> bool {
         matches!(self, Self::Rejected { code, .. } if *code == Some(expected.number.into()))
+    }
+
+    /// Returns whether the node has refused the request for the reason `expected`.
+    pub fn has_reason(&self, expected: &ErrorReason) -> bool {
+        matches!(self, Self::Rejected { reason, .. } if reason.as_deref() == Some(expected))
     }
 
     pub fn is_not_found(&self) -> bool {

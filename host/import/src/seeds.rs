@@ -3,8 +3,9 @@
 use super::services::{self, SourceServices};
 use super::target::is_bad_request;
 use crate::source::{Instance, ServiceName};
-use muster_api::import::{MEMBERS_NOT_SEEDED, PutSeeds, SeededInstance, SeededService, SkippedSeed};
+use muster_api::import::{PutSeeds, SeededInstance, SeededService, SkippedSeed};
 use muster_api::naming::{InstanceState, InstanceValues, OriginKind};
+use muster_api::reasons::ErrorReason;
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
@@ -43,7 +44,7 @@ fn seed(instance: &Instance) -> SeededInstance {
 
 /// Returns the services of a namespace in which the node may have copied instances.
 pub(super) async fn list_services(server: &NodeClient, namespace: &str) -> Result<Vec<ServiceName>, Failure> {
-    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
+    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), ..Default::default() };
     let services = server.call(&request).await?.data.services;
     let name = |ServiceSummary { name, .. }| ServiceName {
         namespace: namespace.to_owned(),
@@ -155,7 +156,7 @@ impl Seeder {
             match server.call(&request).await {
                 Ok(report) => skipped.extend(report.data.skipped),
                 // The others have the instances, and the member loads them when it starts.
-                Err(error) if error.error.to_string().contains(MEMBERS_NOT_SEEDED) => missed = Some(MISSED),
+                Err(error) if error.error.has_reason(&ErrorReason::MembersNotSeeded) => missed = Some(MISSED),
                 Err(error) => failure = Some(error),
             }
         }

@@ -1,6 +1,7 @@
 //! Credentials, denials and the [`Authenticator`] interface shared by HTTP and gRPC.
 
 use futures_util::future::{BoxFuture, ready};
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_api::signature::SignedRequest;
 use muster_base::request_trace;
 use muster_core::access::{
@@ -83,6 +84,24 @@ pub enum AccessDenied {
         "the identity provider is unavailable: try again later. `muster status` or the log has the cause"
     )]
     ProviderUnavailable,
+}
+
+impl HasReason for AccessDenied {
+    fn reason(&self) -> Option<ErrorReason> {
+        Some(match self {
+            Self::Unauthenticated => ErrorReason::Unauthenticated,
+            Self::InvalidToken | Self::InvalidSignature => ErrorReason::InvalidToken,
+            Self::Expired => ErrorReason::Expired,
+            Self::Forbidden => ErrorReason::Forbidden,
+            Self::LoginThrottled(wait) => ErrorReason::Throttled { seconds: wait.as_secs().max(1) },
+            Self::RateLimited(_) => ErrorReason::RateLimited,
+            Self::NoAdministrator => ErrorReason::NoAdministrator,
+            Self::ForeignOrigin => ErrorReason::ForeignOrigin,
+            Self::MissingConsoleHeader => ErrorReason::MissingHeader,
+            Self::Unverifiable => ErrorReason::Unverifiable,
+            Self::ProviderUnavailable => ErrorReason::ProviderUnavailable,
+        })
+    }
 }
 
 impl AccessDenied {

@@ -1,7 +1,7 @@
 //! Error types of the store.
 
 use crate::schema::tables::FORMAT;
-use muster_core::cluster::write_failure::NO_ROOM;
+use muster_core::cluster::write_failure::{NO_ROOM, ProposeErrorKind};
 use muster_core::persist::Reply;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
@@ -188,6 +188,23 @@ pub enum ProposeError {
 }
 
 impl ProposeError {
+    /// Classifies the error for clients.
+    pub const fn kind(&self) -> ProposeErrorKind {
+        match self {
+            Self::NoLeader => ProposeErrorKind::NoLeader,
+            Self::LeaderLost | Self::Timeout { .. } => ProposeErrorKind::OutcomeUnknown,
+            Self::Overloaded => ProposeErrorKind::Overloaded,
+            Self::DiskFull { .. } => ProposeErrorKind::DiskFull,
+            Self::ShuttingDown
+            | Self::Unstorable { .. }
+            | Self::Quarantined { .. }
+            | Self::Refused { .. }
+            | Self::Storage { .. }
+            | Self::NotApplied { .. }
+            | Self::UnexpectedReply { .. } => ProposeErrorKind::Other,
+        }
+    }
+
     /// Returns whether the message is meant for operators rather than clients.
     pub const fn is_internal(&self) -> bool {
         matches!(self, Self::Storage { .. } | Self::Quarantined { .. })

@@ -120,9 +120,8 @@ impl From<RolloutError> for ApiError {
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
             RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
             RolloutError::Store(_) => Self::internal(&error),
-            RolloutError::Busy | RolloutError::Stopping | RolloutError::Propose(_) => {
-                Self::unavailable(&error)
-            }
+            RolloutError::Propose(ref cause) => Self::unavailable(&error).with_reason(&cause.kind()),
+            RolloutError::Busy | RolloutError::Stopping => Self::unavailable(&error),
         }
     }
 }

@@ -56,6 +56,44 @@ fn n319_n345_n346_n347_n353_writes_are_replicated_and_survive_a_full_restart() {
     register_with_retry(cluster.node(0), &service, 3_309);
 }
 
+#[test]
+fn a_write_finds_what_another_member_has_just_acknowledged() {
+    let cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    let index = wait_for_leader(&cluster, 3);
+    let [leader, follower] = [0, 1].map(|next| cluster.node((index + next) % 3));
+    let checker = muster_tests::encode(r#"{"type":"NONE"}"#);
+    let edits = [
+        ("PUT", "cluster", "ok"),
+        ("PUT", "service", "ok"),
+        ("PUT", "instance", "ok"),
+        ("PATCH", "instance", "ok"),
+        ("PUT", "instance/metadata/batch", "127.0.0.9"),
+    ];
+    for (round, (method, route, expected)) in edits.into_iter().cycle().take(20).enumerate() {
+        let query = format!(
+            "namespaceId=n{round}&serviceName=db&ip=127.0.0.9&port=80&ephemeral=false&clusterName=DEFAULT\
+             &checkPort=80&useInstancePort4Check=true&healthChecker={checker}&protectThreshold=0&metadata=a%3Db"
+        );
+        let request = |method, route| Request::new(method, format!("/nacos/v1/ns/{route}?{query}"));
+        let write_past_follower = |method, route| {
+            follower.pause_while(|| {
+                leader.send(&request(method, route)).ok();
+            });
+        };
+        write_past_follower("POST", "instance");
+        follower.send(&request(method, route)).has(200, expected);
+        write_past_follower("PUT", "cluster");
+        follower.put(format!("/nacos/v1/ns/health/instance?{query}&healthy=false")).ok();
+        write_past_follower("DELETE", "instance");
+        if round % 2 == 0 {
+            follower.send(&request("DELETE", "service")).ok();
+        } else {
+            follower.delete(format!("/nacos/v1/console/namespaces?namespaceId=n{round}")).is(200, "true");
+        }
+    }
+}
+
 /// Partitions the leader and then a follower, which detect the partition differently.
 #[test]
 fn n349_n350_minority_accepts_ephemeral_and_rejects_persistent_writes() {
@@ -79,6 +117,7 @@ fn check_minority_partition(cluster: &Cluster, index: usize) {
         let reply =
             isolated.try_send(&Request::new("POST", target.clone())).map_err(|error| error.to_string())?;
         let reports_no_leader = reply.body.contains("did not find the Leader node");
+        assert_eq!(reply.header("muster-error-reason") == Some(r#"{"code":"no-leader"}"#), reports_no_leader);
         ensure(reply.status == 500 && reports_no_leader, || format!("{} {}", reply.status, reply.body))
     });
     let strong = format!("/nacos/v1/ns/instance/list?serviceName={durable}&consistency=strong");

@@ -66,7 +66,9 @@ fn every_member_serves_seeds_until_their_providers_move() {
     wait_all_list_ports(&cluster, "orders", &[], SHORT_TIMEOUT);
 
     cluster.kill(2);
-    put(cluster.node(0), &json!({"services": [orders(&[5])]})).has(500, "not every member was seeded");
+    let reply = put(cluster.node(0), &json!({"services": [orders(&[5])]}));
+    reply.has(500, "not every member was seeded");
+    assert_eq!(reply.header("muster-error-reason"), Some(r#"{"code":"members-not-seeded"}"#));
 }
 
 #[test]

@@ -28,6 +28,7 @@ mod config_terms;
 mod config_transfer;
 mod connections;
 mod console_files;
+mod error_reasons;
 mod events;
 mod filters;
 mod grants;

@@ -12,6 +12,7 @@ mod session;
 use super::{AccessControl, AccessError};
 use crate::subject::LoginError;
 use http::StatusCode;
+use muster_api::reasons::ErrorReason;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{HttpRouteTable, codes};
@@ -38,11 +39,12 @@ pub fn routes(table: &mut HttpRouteTable, access: &Arc<AccessControl>) {
 
 impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> Self {
-        match error {
-            AccessError::Propose(error) if error.is_internal() => Self::internal(&error),
-            AccessError::Propose(error) => Self::unavailable(&error),
+        let response = match &error {
+            AccessError::Propose(error) if error.is_internal() => Self::internal(error),
+            AccessError::Propose(error) => Self::unavailable(error),
             error => Self::bad_request(codes::PARAMETER_VALIDATE_ERROR, error.to_string()),
-        }
+        };
+        response.with_reason(&error)
     }
 }
 
@@ -50,7 +52,11 @@ impl From<LoginError> for ApiError {
     fn from(error: LoginError) -> Self {
         match error {
             LoginError::Denied(denied) => denied.into(),
-            LoginError::NoRole { .. } | LoginError::TooManyGroups(_) => {
+            LoginError::NoRole { provider, .. } => {
+                Self::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, error.to_string())
+                    .with_reason(&ErrorReason::NoRole { provider: provider.as_str().into() })
+            }
+            LoginError::TooManyGroups(_) => {
                 Self::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, error.to_string())
             }
         }

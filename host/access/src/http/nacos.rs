@@ -17,6 +17,7 @@ use muster_api::access::{
 };
 use muster_api::common::{ErrorBody, Page};
 use muster_api::headers::LOST_ROLES_HEADER;
+use muster_api::reasons::ErrorReason;
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
 use muster_core::audit::AuditActor;
 use muster_core::config::WildcardPattern;
@@ -154,7 +155,8 @@ async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
              bootstrap` on the node's machine, or send the content of its {} as bootstrapToken",
             crate::files::BOOTSTRAP_TOKEN_FILE
         );
-        return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
+        let refusal = ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text);
+        return Err(refusal.with_reason(&ErrorReason::BootstrapTokenRequired));
     }
     let name = call.params.get("username").unwrap_or(DEFAULT_ADMIN);
     let generated = crate::files::random_token()[..16].to_owned();

@@ -2,6 +2,7 @@
 
 use super::{BetaRule, ConfigFinding, ConfigSyntaxError, ConfigTypeName, RefusalCause, SkippedValidator};
 use crate::common::Verbatim;
+use crate::reasons::ErrorReason;
 
 types! {
     /// Apply a change atomically, or propose it.
@@ -91,6 +92,8 @@ types! {
         /// `null` for a missing permission and an invalid name.
         pub code: Option<u32>,
         pub message: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub reason: Option<ErrorReason>,
     }
 
     /// The action of an edit, and the version that it applies to.
@@ -123,6 +126,8 @@ types! {
         /// Accompanies `refusal` since release 0.6.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refusal_cause: Option<RefusalCause>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub refusal_reason: Option<ErrorReason>,
         pub syntax_error: Option<ConfigSyntaxError>,
         pub findings: Vec<ConfigFinding>,
         /// The validators that apply to the configuration but did not run.

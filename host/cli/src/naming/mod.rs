@@ -6,7 +6,7 @@ mod drain;
 mod dry_run;
 pub(super) mod instance;
 mod instance_args;
-mod older_node;
+mod previous_release;
 pub(super) mod service;
 mod wait;
 mod watch;

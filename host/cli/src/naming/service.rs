@@ -1,7 +1,7 @@
 //! `muster service`: manages services and their health checks.
 
 use super::dry_run::DryRunArgs;
-use super::{dry_run, older_node, watch};
+use super::{dry_run, previous_release, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -258,14 +258,14 @@ async fn health_summaries(
     scope: &ScopeArgs,
     namespace: &str,
 ) -> Result<HashMap<ServiceKey, HealthSummary>, Failure> {
-    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
+    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), ..Default::default() };
     let services = scope.server.call(&request).await?.data.services;
     Ok(services.into_iter().map(|one| (one.name.0, one.health)).collect())
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    let state = client.existing(client.state_with_overrides().await?)?;
+    let state = super::instance::observed_state(&client).await?;
     if output.print(&json!(state))? {
         return Ok(());
     }
@@ -435,7 +435,7 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     } else {
         let check = arguments.requested(&state)?;
         if arguments.hide_failing == Some(true) {
-            older_node::admit_hide_failing(&client, cluster, &check).await?;
+            previous_release::admit_hide_failing(&client, cluster, &check).await?;
         }
         check.checker.warning().into_iter().for_each(warn);
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;

@@ -1,5 +1,6 @@
 //! Client for a node's admin API.
 
+mod previous_release;
 mod request;
 mod response;
 mod wording;

@@ -1,5 +1,6 @@
 //! Decodes a node's response, or the error that it reports.
 
+use super::previous_release;
 use super::wording::reword;
 use crate::Failure;
 use crate::node_error::NodeError;
@@ -7,6 +8,8 @@ use http::{HeaderMap, Response, StatusCode};
 use hyper::body::Bytes;
 use muster_api::Output;
 use muster_api::codes::RESOURCE_CONFLICT;
+use muster_api::headers::ERROR_REASON_HEADER;
+use muster_api::reasons::ErrorReason;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -52,7 +55,7 @@ pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> 
     } else if status == StatusCode::FORBIDDEN && body.starts_with(b"{") {
         Err(rejection(response))
     } else {
-        Err(NodeError::Rejected { status, code: None, message: excerpt(body), is_unexpected: false })
+        Err(rejected(response, None, &excerpt(body), false))
     }
 }
 
@@ -83,12 +86,24 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         _ if status == StatusCode::BAD_REQUEST && body.first().is_some_and(u8::is_ascii_alphabetic) => {
             excerpt(body)
         }
-        _ => {
-            let message = reword(&describe_unexpected(status, body));
-            return NodeError::Rejected { status, code, message, is_unexpected: true };
-        }
+        _ => return rejected(response, code, &describe_unexpected(status, body), true),
     };
-    NodeError::Rejected { status, code, message: reword(&message), is_unexpected: false }
+    rejected(response, code, &message, false)
+}
+
+fn rejected(response: &Response<Bytes>, code: Option<u64>, message: &str, is_unexpected: bool) -> NodeError {
+    let reason = match response.headers().get(ERROR_REASON_HEADER) {
+        Some(value) => ErrorReason::from_header(value.as_bytes()),
+        None => previous_release::infer_reason(message),
+    };
+    let message = reword(reason.as_ref(), message);
+    NodeError::Rejected {
+        status: response.status(),
+        code,
+        reason: reason.map(Box::new),
+        message,
+        is_unexpected,
+    }
 }
 
 /// Describes a response that may not be from a node.
@@ -147,6 +162,32 @@ mod tests {
             r#"{"path":"/","message":"Code: 401, Message: Invalid signature.","reason":"invalid-token"}"#;
         assert!(message(403, body).ends_with("run `muster login` again, or check MUSTER_TOKEN"));
         assert_eq!(message(403, r#"{"path":"/","message":"wait","reason":"throttled"}"#), "wait");
+    }
+
+    #[test]
+    fn text_depends_on_the_reason_and_not_on_the_message() {
+        for (reason, expected) in [
+            (r#"{"code":"user-exists","user":"amy"}"#, "user amy already exists"),
+            (
+                r#"{"code":"edit-refused","config":"a","cause":{"code":"content-blank"}}"#,
+                "a: the content is blank",
+            ),
+            (r#"{"code":"of-a-later-release"}"#, "other words"),
+            ("{", "other words"),
+        ] {
+            let response = Response::builder().status(400).header("Muster-Error-Reason", reason);
+            assert_eq!(rejection(&response.body("other words".into()).unwrap()).to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn unseeded_members_are_recognized_in_an_error_of_release_0_6_0() {
+        for (message, expected) in [("not every member was seeded; a: down", true), ("shutting down", false)]
+        {
+            let body = format!(r#"{{"code":30000,"message":"{message}","data":null}}"#);
+            let error = rejection(&Response::builder().status(500).body(body.into()).unwrap());
+            assert_eq!(error.has_reason(&ErrorReason::MembersNotSeeded), expected);
+        }
     }
 
     #[test]

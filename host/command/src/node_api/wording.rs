@@ -1,58 +1,66 @@
-//! Rewords the errors of the API for the command line. The API itself must keep Nacos's messages.
-//!
-//! Nacos gives many of them the same code or none, and sends the names only in the text.
+//! Words the errors of the API for the command line. The API itself must keep Nacos's messages.
 
 use muster_api::common::{FORCE_FIELD_HINT, FORCE_PARAMETER_HINT};
+use muster_api::reasons::ErrorReason;
+use muster_core::validate::MAX_WEIGHT;
 
-/// A message of Nacos and its replacement. `{}` stands for a name.
-/// What a node adds after the message is kept.
-const MESSAGES: [(&str, &str); 16] = [
-    (
-        "Param '{}' is illegal, illegal characters should not appear in the param.",
-        "the {} has characters that are not allowed.",
-    ),
-    ("Param '{}' is illegal, the param length should not exceed", "the length of the {} must not exceed"),
-    (
-        "Service {} is not empty, can't be delete. Please unregister instance first",
-        "service {} still has instances; deregister them first",
-    ),
-    (
-        "Current service {} is persistent service, can't register ephemeral instance.",
-        "service {} has persistent instances, so it takes no ephemeral ones",
-    ),
-    (
-        "Current service {} is ephemeral service, can't register persistent instance.",
-        "service {} has ephemeral instances, so it takes no persistent ones",
-    ),
-    ("specified service {} already exists!", "service {} already exists"),
-    ("service {} not found!", "there is no service {}"),
-    ("instance format invalid: The weights range from {} to", "the weight must be from {} to"),
-    ("content is blank{} : ", "the content is blank"),
-    ("namespaceId [{}] mismatch the pattern", "the namespace ID {} may have only letters, digits, - and _"),
-    ("namespaceId [{}] is default namespace id and already exist.", "namespace {} already exists"),
-    ("namespaceId [{}] already exist.", "namespace {} already exists"),
-    ("user '{}' already exist!", "user {} already exists"),
-    ("user '{}' not found!", "there is no user {}; see `muster access user list`"),
-    ("user {} not exist!", "there is no user {}; see `muster access user list`"),
-    ("role {} not found!", "there is no role {}; see `muster access role list`"),
-];
+/// Returns the text for an error with the node's `message`.
+pub(super) fn reword(reason: Option<&ErrorReason>, message: &str) -> String {
+    let with_flags =
+        || message.replace(FORCE_PARAMETER_HINT, "pass --force").replace(FORCE_FIELD_HINT, "--force");
+    reason.and_then(describe).unwrap_or_else(with_flags)
+}
 
-/// Parameters of the API, and what the commands call them.
-const PARAMETERS: [(&str, &str); 5] = [
-    ("Param 'dataId'", "Param 'data ID'"),
-    ("Param 'serviceName'", "Param 'service name'"),
-    ("Param 'namespaceId/tenant'", "Param 'namespace ID'"),
-    (FORCE_PARAMETER_HINT, "pass --force"),
-    (FORCE_FIELD_HINT, "--force"),
-];
+/// Returns `None` if the node's own message suits the command line.
+fn describe(reason: &ErrorReason) -> Option<String> {
+    Some(match reason {
+        ErrorReason::EditRefused { config, cause } => format!("{config}: {}", describe(cause)?),
+        ErrorReason::InvalidCharacters { parameter, relaxable } => {
+            format!("the {} has characters that are not allowed.{}", noun(parameter), advice(*relaxable))
+        }
+        ErrorReason::ParameterTooLong { parameter, max, relaxable } => {
+            format!("the length of the {} must not exceed {max}.{}", noun(parameter), advice(*relaxable))
+        }
+        ErrorReason::ServiceNotEmpty { service } => {
+            format!("service {service} still has instances; deregister them first")
+        }
+        ErrorReason::ServiceIsPersistent { service } => {
+            format!("service {service} has persistent instances, so it takes no ephemeral ones")
+        }
+        ErrorReason::ServiceIsEphemeral { service } => {
+            format!("service {service} has ephemeral instances, so it takes no persistent ones")
+        }
+        ErrorReason::ServiceExists { service } => format!("service {service} already exists"),
+        ErrorReason::ServiceNotFound { service } => format!("there is no service {service}"),
+        ErrorReason::InvalidWeight => format!("the weight must be from 0.0 to {MAX_WEIGHT:.1}"),
+        ErrorReason::ContentBlank => "the content is blank".into(),
+        ErrorReason::InvalidNamespaceId { namespace } => {
+            format!("the namespace ID {namespace} may have only letters, digits, - and _")
+        }
+        ErrorReason::NamespaceExists { namespace } => format!("namespace {namespace} already exists"),
+        ErrorReason::UserExists { user } => format!("user {user} already exists"),
+        ErrorReason::UserNotFound { user } => {
+            format!("there is no user {user}; see `muster access user list`")
+        }
+        ErrorReason::RoleNotFound { role } => {
+            format!("there is no role {role}; see `muster access role list`")
+        }
+        _ => return None,
+    })
+}
 
-pub(super) fn reword(message: &str) -> String {
-    let message = message.strip_prefix("errCode: 400, errMsg: ").unwrap_or(message).to_owned();
-    let message = PARAMETERS.iter().fold(message, |text, (parameter, name)| text.replace(parameter, name));
-    let reworded = MESSAGES.iter().find_map(|(original, own)| {
-        let (before, after) = original.split_once("{}")?;
-        let (name, rest) = message.strip_prefix(before)?.split_once(after)?;
-        Some(own.replace("{}", name) + rest)
-    });
-    reworded.unwrap_or(message)
+/// Returns the commands' name for a parameter of the API.
+fn noun(parameter: &str) -> &str {
+    match parameter {
+        "dataId" => "data ID",
+        "serviceName" => "service name",
+        "namespaceId/tenant" => "namespace ID",
+        "namespaceName" => "name",
+        "desc" | "namespaceDesc" => "description",
+        other => other,
+    }
+}
+
+const fn advice(is_relaxable: bool) -> &'static str {
+    if is_relaxable { " To accept it, set compat.relaxed-names = true on the server." } else { "" }
 }

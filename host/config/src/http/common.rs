@@ -165,7 +165,7 @@ pub(super) async fn remove(call: &Call<'_>) -> Result<(), ApiError> {
     let gray = guards(call)?.for_delete()?;
     let configs = &call.app.configs;
     if call.params.flag("mustExist", BoolSyntax::Strict)? == Some(true) {
-        configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+        configs.read_barrier().await.map_err(super::barrier_error)?;
         let version = gray.as_deref().unwrap_or_default();
         if configs.index().get(&key).is_none_or(|config| version_of(&config, version).is_none()) {
             return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, super::content::MISSING));
@@ -212,9 +212,7 @@ pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
 pub(super) async fn apply_consistency(call: &Call<'_>) -> Result<(), ApiError> {
     match call.params.get("consistency") {
         None | Some("default") => Ok(()),
-        Some("strong") => {
-            call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))
-        }
+        Some("strong") => call.app.configs.read_barrier().await.map_err(super::barrier_error),
         Some(other) => {
             Err(ApiError::illegal(format!("consistency must be 'strong' or 'default', not '{other}'")))
         }

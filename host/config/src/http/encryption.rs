@@ -22,7 +22,7 @@ fn authorize_all(call: &Call<'_>, action: Action) -> Result<(), ApiError> {
 async fn report(call: &Call<'_>, _: GetEncryption) -> Result<EncryptionReport, ApiError> {
     authorize_all(call, Action::Read)?;
     let _slot = search::acquire_scan_permit(call)?;
-    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    call.app.configs.read_barrier().await.map_err(super::barrier_error)?;
     Ok(call.app.configs.encryption_report().await?)
 }
 

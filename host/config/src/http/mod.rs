@@ -18,6 +18,7 @@ mod history;
 mod listen;
 mod lists;
 mod namespaces;
+mod reasons;
 mod releases;
 mod revert;
 mod review;
@@ -37,6 +38,8 @@ pub use listen::all_changed;
 use crate::guards::GuardError;
 use crate::{ConfigService, PublishError, ReadError, SecretError};
 use ::http::StatusCode;
+use futures_util::future::BoxFuture;
+use muster_api::reasons::HasReason;
 use muster_api::{Method, Route};
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberClient;
@@ -48,6 +51,7 @@ use muster_protocols::http::reply::HttpResponse;
 use muster_protocols::http::router::{DELETE, GET, POST, PUT, RouteFamily};
 use muster_protocols::http::{ApiError, HttpRouteTable, HttpRoutes, RouteHandler, Unchanged};
 use muster_protocols::slots::RequestSlots;
+use muster_raft::ProposeError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -76,21 +80,28 @@ pub struct ConfigHttpState {
     /// Limits searches for the listeners at an address.
     listener_scans: RequestSlots,
     status: Arc<NodeStatus>,
-    /// Returns the namespaces in use outside the configuration centre.
-    used_namespaces: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
+    services: Box<dyn ServiceInventory>,
     /// Returns what has become of an account since a date.
     author_status: Box<AuthorLookup>,
     /// Client for requests to other members.
     peers: MemberClient,
 }
 
+/// The services of the registry, which shares its namespaces with the configuration centre.
+pub trait ServiceInventory: Send + Sync {
+    /// Returns the namespaces that have services.
+    fn namespaces(&self) -> BTreeSet<String>;
+    /// Counts the services of a namespace as of the writes that this node has applied, without those that
+    /// only await their expiry.
+    fn count_lasting<'a>(&'a self, namespace: &'a str) -> BoxFuture<'a, Result<usize, ApiError>>;
+}
+
 impl ConfigHttpState {
-    /// Creates the state. `used_namespaces` returns the namespaces in use outside the configuration centre,
-    /// which are listed too. `author_status` returns what has become of an account since a date.
+    /// Creates the state. `author_status` returns what has become of an account since a date.
     pub fn new(
         configs: ConfigService,
         status: Arc<NodeStatus>,
-        used_namespaces: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
+        services: impl ServiceInventory + 'static,
         author_status: impl Fn(&str, Millis) -> AuthorStatus + Send + Sync + 'static,
         peers: MemberClient,
     ) -> Arc<Self> {
@@ -102,7 +113,7 @@ impl ConfigHttpState {
             history_reads: RequestSlots::new(12, 4),
             listener_scans: RequestSlots::new(5, 2),
             status,
-            used_namespaces: Box::new(used_namespaces),
+            services: Box::new(services),
             author_status: Box::new(author_status),
             peers,
         })
@@ -177,7 +188,8 @@ impl From<PublishError> for ApiError {
     fn from(error: PublishError) -> Self {
         let conflict =
             |code, error: &PublishError| Self::coded(StatusCode::CONFLICT, code, error.to_string());
-        match error {
+        let reason = error.reason();
+        let response = match error {
             PublishError::InEdit(key, error) => {
                 let cause = Self::from(*error);
                 let code = cause.code().unwrap_or(codes::PARAMETER_VALIDATE_ERROR);
@@ -220,8 +232,14 @@ impl From<PublishError> for ApiError {
             }
             PublishError::Propose(error) if error.is_internal() => Self::internal(&error),
             PublishError::Propose(error) => Self::server_error(&error),
-        }
+        };
+        response.with_reason(&reason)
     }
+}
+
+/// Returns the error for a failed read barrier, which another member may pass.
+pub fn barrier_error(error: ProposeError) -> ApiError {
+    ApiError::unavailable(&error).with_reason(&error.kind())
 }
 
 /// Not 503: a member that lacks a key that another member has takes no requests at all.
@@ -241,11 +259,12 @@ pub(crate) const fn quota_error_code(exceeded: &QuotaExceeded) -> ResultCode {
 
 impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Get(error) => Self::internal(&error),
+        let response = match &error {
+            ReadError::Get(error) => Self::internal(error),
             ReadError::NotCaughtUp => Self::unavailable(&error),
             ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. } => key_missing(&error),
             ReadError::Busy => Self::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, error.to_string()),
-        }
+        };
+        response.with_reason(&error)
     }
 }

@@ -11,6 +11,7 @@ use muster_api::namespaces::{
     self as api, CheckNamespace, CreateNamespace, DeleteNamespace, GetNamespace, ListNamespaces,
     UpdateNamespace,
 };
+use muster_api::reasons::ErrorReason;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Namespace, NamespaceOp, canonical_namespace};
 use muster_core::ids::PUBLIC;
@@ -64,7 +65,7 @@ fn all(call: &Call<'_>) -> Vec<api::Namespace> {
     let (id, custom) = if call.version == ApiVersion::V3 { (PUBLIC, 1) } else { ("", 2) };
     let counts = call.app.configs.index().counts();
     let mut others: BTreeMap<String, Namespace> = call.app.configs.namespaces().into_iter().collect();
-    let used = (call.app.used_namespaces)();
+    let used = call.app.services.namespaces();
     for used in used.iter().chain(counts.keys()).filter(|used| *used != PUBLIC) {
         let undeclared = || Namespace { name: used.as_str().into(), description: None };
         others.entry(used.clone()).or_insert_with(undeclared);
@@ -98,7 +99,7 @@ pub(super) fn is_used(call: &Call<'_>, id: &str) -> bool {
     id == PUBLIC
         || call.app.configs.namespaces().iter().any(|(declared, _)| declared == id)
         || call.app.configs.index().count_in(id) > 0
-        || (call.app.used_namespaces)().contains(id)
+        || call.app.services.namespaces().contains(id)
 }
 
 fn exists(call: &Call<'_>) -> bool {
@@ -145,7 +146,9 @@ fn check_length(text: &str, max: usize, name: &str) -> Result<(), ApiError> {
     if text.chars().count() <= max {
         return Ok(());
     }
-    Err(ApiError::bad_request(codes::ILLEGAL_NAMESPACE, format!("too long {name}, over {max}")))
+    let reason = ErrorReason::ParameterTooLong { parameter: name.into(), max, relaxable: false };
+    Err(ApiError::bad_request(codes::ILLEGAL_NAMESPACE, format!("too long {name}, over {max}"))
+        .with_reason(&reason))
 }
 
 /// Returns the id for a new namespace, generating one if none is given.
@@ -156,10 +159,12 @@ fn new_id(call: &Call<'_>) -> Result<String, ApiError> {
     }
     validate::namespace(id).map_err(|_| {
         ApiError::bad_request(codes::ILLEGAL_NAMESPACE, format!("namespaceId [{id}] mismatch the pattern"))
+            .with_reason(&ErrorReason::InvalidNamespaceId { namespace: id.into() })
     })?;
     if canonical_namespace(id) == PUBLIC {
         let text = format!("namespaceId [{id}] is default namespace id and already exist.");
-        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text));
+        let reason = ErrorReason::NamespaceExists { namespace: id.into() };
+        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text).with_reason(&reason));
     }
     Ok(id.to_owned())
 }
@@ -179,7 +184,8 @@ async fn declare(call: &Call<'_>) -> Result<(), ApiError> {
     authorize(call, &id)?;
     if call.app.configs.change_namespace(id.clone(), NamespaceOp::Create(new)).await? {
         let text = format!("namespaceId [{id}] already exist.");
-        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text));
+        let reason = ErrorReason::NamespaceExists { namespace: id };
+        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text).with_reason(&reason));
     }
     Ok(())
 }
@@ -209,16 +215,11 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     };
     let protected = call.app.configs.index().find_keys(id, 1, |key| admit(key).is_err());
     protected.iter().try_for_each(admit).map_err(crate::PublishError::from)?;
-    let configs = call.app.configs.index().count_in(id);
-    let has_services = (call.app.used_namespaces)().contains(id);
     let is_forced = call.params.get("force").is_some_and(is_true);
-    if (configs > 0 || has_services) && !is_forced {
-        let services = if has_services { " and services" } else { "" };
-        let text = format!(
-            "namespace '{id}' still has {configs} configurations{services}: remove them first, or \
-             {FORCE_PARAMETER_HINT} to delete only its name and description"
-        );
-        return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
+    if !is_forced && ensure_empty(call, id).await.is_err() {
+        // Its contents may just have been removed through another member.
+        call.app.configs.read_barrier_before_write().await.map_err(crate::PublishError::from)?;
+        ensure_empty(call, id).await?;
     }
     if !is_forced && call.app.configs.index().proposals().has_waiting_in(id) {
         let text = format!(
@@ -228,6 +229,23 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }
     Ok(call.app.configs.change_namespace(id.to_owned(), NamespaceOp::Delete).await.map(drop)?)
+}
+
+async fn ensure_empty(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
+    let services = call.app.services.count_lasting(id).await?;
+    let counts = [(call.app.configs.index().count_in(id), "configuration"), (services, "service")];
+    let present = counts.into_iter().filter(|(count, _)| *count > 0);
+    let describe = |(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let contents: Vec<_> = present.map(describe).collect();
+    if contents.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "namespace '{id}' still has {}: remove them first, or {FORCE_PARAMETER_HINT} to delete only its name \
+         and description",
+        contents.join(" and ")
+    );
+    Err(ApiError::bad_request(codes::ILLEGAL_STATE, text))
 }
 
 async fn delete(call: &Call<'_>) -> HttpResult {
@@ -254,7 +272,7 @@ fn v1_result(result: Result<(), ApiError>) -> HttpResult {
     match result {
         Ok(()) => reply::json(&true),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
-            let mut reply = reply::json(&false)?;
+            let mut reply = error.add_reason_to(reply::json(&false)?);
             reply.headers_mut().extend(common::ascii_header(&error.text()).map(|reason| (REASON, reason)));
             Ok(super::unchanged(reply))
         }

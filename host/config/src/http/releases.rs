@@ -210,7 +210,7 @@ pub(super) fn compared_bytes(call: &Call<'_>, proposal: &ProposedChange) -> u64 
 pub(super) async fn find_by_id(call: &Call<'_>) -> Result<Arc<ProposedChange>, ApiError> {
     let selection = Selection::read(call)?;
     selection.id.ok_or_else(|| ApiError::missing("id"))?;
-    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    call.app.configs.read_barrier().await.map_err(super::barrier_error)?;
     selection.find(call).ok_or_else(missing)
 }
 
@@ -218,7 +218,7 @@ async fn show(call: &Call<'_>) -> HttpResult {
     let selection = Selection::read(call)?;
     let configs = &call.app.configs;
     let reveal = call.params.flag("reveal", BoolSyntax::Strict)? == Some(true);
-    configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    configs.read_barrier().await.map_err(super::barrier_error)?;
     let proposal = selection.find(call).ok_or_else(missing)?;
     let key = selection.key.as_ref();
     let release = describe(call, &proposal, key).ok_or_else(missing)?;

@@ -10,6 +10,7 @@ use crate::ReadError;
 use ::http::StatusCode;
 use muster_api::common::Verbatim;
 use muster_api::configs::{ChangeEdit, EditAction, GetRevert, RevertEdit, RevertPlan, ReviewedVersion};
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_core::config::{
     Config, ConfigKey, ConfigOp, MAX_BASE_BYTES, ProposalOutcome, ProposedChange, ProposedEdit,
 };
@@ -37,16 +38,30 @@ enum RevertError {
     NoEffect,
 }
 
+impl HasReason for RevertError {
+    fn reason(&self) -> Option<ErrorReason> {
+        Some(match self {
+            Self::BaseUnknown { key } => {
+                ErrorReason::RevertBaseUnknown { config: key.to_string(), max: MAX_BASE_BYTES }
+            }
+            Self::Conflict(configs) => ErrorReason::RevertConflict { configs: configs.clone() },
+            Self::NoEffect => ErrorReason::NothingToRevert,
+            Self::NotApproved => return None,
+        })
+    }
+}
+
 impl From<RevertError> for ApiError {
     fn from(error: RevertError) -> Self {
-        match error {
+        let response = match error {
             RevertError::Conflict(_) => {
                 Self::coded(StatusCode::CONFLICT, codes::VERSION_CONFLICT, error.to_string())
             }
             RevertError::NotApproved | RevertError::BaseUnknown { .. } | RevertError::NoEffect => {
                 Self::bad_request(codes::ILLEGAL_STATE, error.to_string())
             }
-        }
+        };
+        response.with_reason(&error)
     }
 }
 

@@ -9,6 +9,7 @@ use muster_api::configs::{
     BetaRule, BetaRuleKind, ChangeRefusal, ConfigSyntaxError, EditAction, EditReview, EditTarget,
     ReviewedVersion,
 };
+use muster_api::reasons::HasReason;
 use muster_core::config::{Config, ConfigKey, ConfigOp, ConfigType, GrayRule};
 use muster_protocols::http::ApiError;
 use std::collections::HashSet;
@@ -29,7 +30,7 @@ pub(super) fn syntax_error(error: ContentSyntaxError) -> ConfigSyntaxError {
 pub(super) fn refusal(error: &ApiError) -> ChangeRefusal {
     let status = error.status().as_u16();
     let code = error.code().map(|code| code.number);
-    ChangeRefusal { status, code, message: error.text().into_owned() }
+    ChangeRefusal { status, code, message: error.text().into_owned(), reason: error.reason() }
 }
 
 pub(super) fn target(key: &ConfigKey, op: &ConfigOp) -> EditTarget {
@@ -125,6 +126,7 @@ pub(super) fn edits(call: &Call<'_>, change: &Change, verdicts: &[Verdict]) -> V
             approvers: verdict.approval.as_ref().map(|rule| rule.approvers().to_owned()),
             refusal: verdict.refusal.as_ref().map(ToString::to_string),
             refusal_cause: verdict.refusal.as_ref().map(Into::into),
+            refusal_reason: verdict.refusal.reason(),
             syntax_error: verdict.syntax_error.clone().map(syntax_error),
             findings: verdict.validation.findings.clone(),
             skipped: verdict.validation.skipped.clone(),

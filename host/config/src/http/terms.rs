@@ -97,7 +97,7 @@ async fn promotion(call: &Call<'_>) -> Result<ConfigPromotion, ApiError> {
     let key = common::key(call)?;
     let configs = &call.app.configs;
     let GetPromotion { gray_name: gray, .. } = call.parse()?;
-    configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    configs.read_barrier().await.map_err(super::barrier_error)?;
     let config = configs.index().get(&key).filter(|config| version_of(config, &gray).is_some());
     let config =
         config.ok_or_else(|| ApiError::not_found(codes::RESOURCE_NOT_FOUND, "no such beta release"))?;

@@ -8,6 +8,7 @@ use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
 use crate::transfer::{ConflictPolicy, ImportError, ImportOptions, ImportSummary};
 use ::http::StatusCode;
 use muster_api::configs::{ImportReport, ImportedConfig, ImportedEntry};
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{ConfigKey, ConfigSearch, WildcardPattern, canonical_namespace};
 use muster_core::validate;
@@ -190,7 +191,8 @@ async fn import_items(
             Err(ImportRejection::Coded(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
         Err(error @ ImportError::ApprovalRequired(_)) => {
-            Err(ApiError::bad_request(codes::APPROVAL_REQUIRED, error.to_string()).into())
+            let refusal = ApiError::bad_request(codes::APPROVAL_REQUIRED, error.to_string());
+            Err(refusal.with_reason(&ErrorReason::ImportNeedsApproval).into())
         }
         Err(ImportError::Change(error)) => Err(error.into()),
         Err(ImportError::Publish { name, published, total, error }) => {
@@ -200,7 +202,13 @@ async fn import_items(
                 "the import stopped at {name} after publishing {published} of {total}: {}",
                 cause.text()
             );
-            Err(ApiError::coded(cause.status(), codes::SERVER_ERROR, text).into())
+            let reason = ErrorReason::ImportStopped {
+                config: name,
+                published,
+                total,
+                cause: cause.reason().map(Box::new),
+            };
+            Err(ApiError::coded(cause.status(), codes::SERVER_ERROR, text).with_reason(&reason).into())
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::archive::MetadataFormat;
 use crate::change::Edit;
 use ::http::StatusCode;
 use muster_api::configs as api;
+use muster_api::reasons::ErrorReason;
 use muster_core::config::{BETA, ConfigOp, GrayRule, parse_tags};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
@@ -97,7 +98,8 @@ fn query_response(found: Option<LoadedVersion>) -> HttpResult {
 async fn detail(call: &Call<'_>, gray: &str, missing: &'static str) -> HttpResult {
     let key = common::key(call)?;
     common::apply_consistency(call).await?;
-    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, missing);
+    let reason = (gray == BETA).then_some(ErrorReason::BetaNotFound);
+    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, missing).with_reason(&reason);
     let found = call.app.configs.version(&key, gray).await?.ok_or_else(missing)?;
     let version = found.version().ok_or_else(missing)?;
     let detail = |content| views::detail_info(&key, found.config(), (version, found.rule()), content);
@@ -125,7 +127,7 @@ async fn update_metadata(call: &Call<'_>) -> Result<bool, ApiError> {
 
 /// The cache is updated automatically, so this only waits until the node has applied every committed write.
 async fn refresh_cache(call: &Call<'_>) -> HttpResult {
-    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    call.app.configs.read_barrier().await.map_err(super::barrier_error)?;
     reply::data(&"Local cache updated from store successfully!").map(super::unchanged)
 }
 

@@ -2,6 +2,7 @@ import { tabUser } from './login';
 import type { components, paths } from './schema';
 
 export type Schemas = components['schemas'];
+export type ErrorReason = Schemas['ErrorReason'];
 export type Method = 'get' | 'post' | 'put' | 'delete';
 
 /** The routes that accept a method. */
@@ -35,6 +36,7 @@ export class ApiError extends Error {
     readonly status: number,
     /** Nacos's error code. */
     readonly code?: number,
+    readonly reason?: ErrorReason,
     /** The response as it was received. */
     readonly body = '',
     readonly headers = new Headers(),
@@ -43,12 +45,12 @@ export class ApiError extends Error {
   }
 
   /** Why access was denied. */
-  get reason(): string | undefined {
+  get denial(): string | undefined {
     return parseEnvelope(this.body).reason;
   }
 
   get needsLogin(): boolean {
-    return ['unauthenticated', 'expired', 'invalid-token'].includes(this.reason ?? '');
+    return ['unauthenticated', 'expired', 'invalid-token'].includes(this.denial ?? '');
   }
 }
 
@@ -67,11 +69,19 @@ function parseEnvelope(body: string): Envelope {
   }
 }
 
+function parseReason(headers: Headers): ErrorReason | undefined {
+  try {
+    return JSON.parse(headers.get('Muster-Error-Reason') ?? '');
+  } catch {
+    return undefined;
+  }
+}
+
 function failure(response: Response, body: string): ApiError {
   const { code, message, data } = parseEnvelope(body);
   // Nacos puts the cause into `data`, and the name of the code into `message`.
   const cause = (typeof data === 'string' && data) || message || body.slice(0, 300) || `HTTP ${response.status}`;
-  return new ApiError(cause, response.status, code, body, response.headers);
+  return new ApiError(cause, response.status, code, parseReason(response.headers), body, response.headers);
 }
 
 function encode(input: unknown): URLSearchParams {

@@ -7,7 +7,7 @@ import { t } from './text';
 /** Logs the browser in. `wrong` is the message for a wrong password. */
 export async function startSession(username: string, password: string, wrong = t.wrongLogin): Promise<Session> {
   await call('post', SESSION, { username, password }).catch((error: Error) => {
-    throw error instanceof ApiError && error.reason === 'unauthenticated' ? new Error(wrong) : error;
+    throw error instanceof ApiError && error.denial === 'unauthenticated' ? new Error(wrong) : error;
   });
   const session = await call('get', SESSION, {});
   if (session.user === null) throw new Error(t.cookieLost);

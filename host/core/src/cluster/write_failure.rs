@@ -34,6 +34,21 @@ impl WriteFailureCause {
     }
 }
 
+/// The failures of one proposal that a client can tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProposeErrorKind {
+    /// There is no reachable leader.
+    NoLeader,
+    /// The command may have been written, or still be.
+    OutcomeUnknown,
+    /// Too many requests are waiting for the leader.
+    Overloaded,
+    /// A disk has too little space.
+    DiskFull,
+    /// Any other failure.
+    Other,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,6 +5,7 @@ use crate::access::AccessDenied;
 use crate::incident::incident;
 use http::StatusCode;
 use muster_api::common::RequiredPermission;
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_core::access::{Action, ResourceRef};
 use muster_core::validate::InvalidParam;
 use std::borrow::Cow;
@@ -26,6 +27,7 @@ pub enum ErrorFormat {
 pub struct ApiError {
     pub(super) status: StatusCode,
     pub(super) kind: ApiErrorKind,
+    pub(super) reason: Option<Box<ErrorReason>>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,6 +56,16 @@ fn truncated(text: Cow<'static, str>) -> Cow<'static, str> {
 }
 
 impl ApiError {
+    const fn new(status: StatusCode, kind: ApiErrorKind) -> Self {
+        Self { status, kind, reason: None }
+    }
+
+    /// Gives the error the reason of `cause`, which the response has in a header.
+    #[must_use]
+    pub fn with_reason(self, cause: &impl HasReason) -> Self {
+        Self { reason: cause.reason().map(Box::new), ..self }
+    }
+
     /// A required parameter is missing or blank.
     pub fn missing(name: &'static str) -> Self {
         Self::missing_kind(name, "String", false)
@@ -67,7 +79,8 @@ impl ApiError {
     /// As [`ApiError::missing`], for a parameter of another Java type.
     pub fn missing_kind(name: &'static str, kind: &'static str, framework: bool) -> Self {
         let kind = ApiErrorKind::Missing { name, kind, framework, hint: String::new() };
-        Self { status: StatusCode::BAD_REQUEST, kind }
+        Self::new(StatusCode::BAD_REQUEST, kind)
+            .with_reason(&ErrorReason::ParameterMissing { parameter: name.into() })
     }
 
     /// An invalid argument (400).
@@ -112,7 +125,7 @@ impl ApiError {
 
     /// An error with a specific status and code.
     pub fn coded(status: StatusCode, code: ResultCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, kind: ApiErrorKind::Coded { code, text: truncated(text.into()) } }
+        Self::new(status, ApiErrorKind::Coded { code, text: truncated(text.into()) })
     }
 
     /// A bad request (400) with a specific code.
@@ -127,10 +140,8 @@ impl ApiError {
 
     /// A server error (500) whose text the client may see.
     pub fn server_error(error: &impl fmt::Display) -> Self {
-        Self {
-            status: StatusCode::INTERNAL_SERVER_ERROR,
-            kind: ApiErrorKind::Server(truncated(error.to_string().into()).into()),
-        }
+        let kind = ApiErrorKind::Server(truncated(error.to_string().into()).into());
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, kind)
     }
 
     /// A server error (500) whose cause is logged. The client gets an incident id.
@@ -144,10 +155,8 @@ impl ApiError {
     /// Load balancers repeat such a request and count it against the member.
     /// For a failure that all members share, use [`ApiError::server_error`].
     pub fn unavailable(error: &impl fmt::Display) -> Self {
-        Self {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            kind: ApiErrorKind::Server(truncated(error.to_string().into()).into()),
-        }
+        let kind = ApiErrorKind::Server(truncated(error.to_string().into()).into());
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, kind)
     }
 
     /// The caller may not perform `action` on `resource` (403).
@@ -155,7 +164,7 @@ impl ApiError {
         let permission =
             RequiredPermission { action: action.as_str().into(), resource: resource.to_string() };
         let kind = ApiErrorKind::Denied(AccessDenied::Forbidden, Some(Box::new(permission)));
-        Self { status: StatusCode::FORBIDDEN, kind }
+        Self::new(StatusCode::FORBIDDEN, kind).with_reason(&ErrorReason::Forbidden)
     }
 
     /// Returns the permission that the caller lacks, if that is the cause.
@@ -208,21 +217,27 @@ impl ApiError {
     }
 }
 
+impl HasReason for ApiError {
+    fn reason(&self) -> Option<ErrorReason> {
+        self.reason.as_deref().cloned()
+    }
+}
+
 impl From<AccessDenied> for ApiError {
     fn from(denied: AccessDenied) -> Self {
         let status = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
-            AccessDenied::Unverifiable => return Self::unavailable(&denied),
-            AccessDenied::ProviderUnavailable => return Self::server_error(&denied),
+            AccessDenied::Unverifiable => return Self::unavailable(&denied).with_reason(&denied),
+            AccessDenied::ProviderUnavailable => return Self::server_error(&denied).with_reason(&denied),
             _ => StatusCode::FORBIDDEN,
         };
-        Self { status, kind: ApiErrorKind::Denied(denied, None) }
+        Self::new(status, ApiErrorKind::Denied(denied, None)).with_reason(&denied)
     }
 }
 
 impl From<InvalidParam> for ApiError {
     fn from(problem: InvalidParam) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, kind: ApiErrorKind::Plain(problem.to_string()) }
+        Self::new(StatusCode::BAD_REQUEST, ApiErrorKind::Plain(problem.to_string())).with_reason(&problem)
     }
 }
 

@@ -12,6 +12,7 @@ use http::header::{CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_TYPE, HeaderVa
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
 use muster_api::common::AccessDenial;
+use muster_api::headers::ERROR_REASON_HEADER;
 use serde::Serialize;
 use std::io;
 use std::pin::Pin;
@@ -253,7 +254,7 @@ pub(super) fn spring_error(denial: &ApiError, message: &str, path: &str, is_v3: 
     let message = message.to_owned();
     let path = path.to_owned();
     let body = AccessDenial { status: status.as_u16(), error, message, path, reason, permission };
-    json_with(status, &body).unwrap_or_else(|_| empty(status))
+    denial.add_reason_to(json_with(status, &body).unwrap_or_else(|_| empty(status)))
 }
 
 /// The envelope of v2 and v3.
@@ -330,7 +331,16 @@ impl ApiError {
             ErrorFormat::Rest => self.as_rest(),
             ErrorFormat::Envelope => self.as_envelope(),
         };
-        encoded.unwrap_or_else(|_| self.as_text())
+        self.add_reason_to(encoded.unwrap_or_else(|_| self.as_text()))
+    }
+
+    /// Adds the header with the error's reason, if it has one.
+    pub fn add_reason_to(&self, mut reply: HttpResponse) -> HttpResponse {
+        let header = self.reason.as_ref().and_then(|reason| reason.to_header());
+        if let Some(Ok(value)) = header.map(HeaderValue::try_from) {
+            reply.headers_mut().insert(ERROR_REASON_HEADER, value);
+        }
+        reply
     }
 
     fn as_text(&self) -> HttpResponse {

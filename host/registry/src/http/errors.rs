@@ -5,6 +5,9 @@ use super::error::ApiError;
 use crate::catalog::{PatternError, SearchError};
 use crate::lists::NotCurrent;
 use crate::naming::{NamingError, WriteError};
+use muster_api::reasons::ErrorReason;
+use muster_core::ServiceKey;
+use muster_core::check_timing::InvalidTiming;
 use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
 use muster_core::service::SelectorError;
 use muster_core::validate::InvalidInstance;
@@ -14,15 +17,24 @@ pub(crate) fn invalid_instance(problem: InvalidInstance) -> ApiError {
         InvalidInstance::Timing | InvalidInstance::ClusterName(_) => codes::INSTANCE_ERROR,
         InvalidInstance::Weight => codes::WEIGHT_ERROR,
     };
-    ApiError::bad_request(code, problem.to_string())
+    ApiError::bad_request(code, problem.to_string()).with_reason(&problem)
 }
 
 pub(crate) fn invalid_selector(error: SelectorError) -> ApiError {
     match error {
         SelectorError::UnknownType | SelectorError::Expression => {
-            ApiError::bad_request(codes::SELECTOR_ERROR, error.to_string())
+            ApiError::bad_request(codes::SELECTOR_ERROR, error.to_string()).with_reason(&error)
         }
     }
+}
+
+pub(crate) fn invalid_timing(error: InvalidTiming) -> ApiError {
+    ApiError::illegal(error.to_string()).with_reason(&error)
+}
+
+/// Returns the reason for an unknown service, whose status and message differ from route to route.
+pub(crate) fn service_not_found(service: &ServiceKey) -> ErrorReason {
+    ErrorReason::ServiceNotFound { service: service.grouped() }
 }
 
 fn registration_error(error: &RegisterError) -> ApiError {
@@ -83,12 +95,15 @@ impl From<NotCurrent> for ApiError {
 impl From<WriteError> for ApiError {
     fn from(error: WriteError) -> Self {
         match error {
-            WriteError::Register(error) => registration_error(&error),
-            WriteError::Delete(error) => deletion_error(&error),
+            WriteError::Register(error) => registration_error(&error).with_reason(&error),
+            WriteError::Delete(error) => deletion_error(&error).with_reason(&error),
             WriteError::Switch(error) => Self::illegal(error.to_string()),
-            WriteError::Exists(_) => Self::bad_request(codes::SERVICE_ALREADY_EXIST, error.to_string()),
+            WriteError::Exists(ref service) => {
+                Self::bad_request(codes::SERVICE_ALREADY_EXIST, error.to_string())
+                    .with_reason(&ErrorReason::ServiceExists { service: service.clone() })
+            }
             WriteError::Propose(error) if error.is_internal() => Self::internal(&error),
-            WriteError::Propose(error) => Self::server_error(&error),
+            WriteError::Propose(error) => Self::server_error(&error).with_reason(&error.kind()),
             WriteError::Naming(error) => error.into(),
         }
     }
@@ -103,7 +118,7 @@ mod tests {
         let text = "instance format invalid: The weights range from 0.0 to 10000.0";
         assert_eq!(
             invalid_instance(InvalidInstance::Weight),
-            ApiError::bad_request(codes::WEIGHT_ERROR, text)
+            ApiError::bad_request(codes::WEIGHT_ERROR, text).with_reason(&ErrorReason::InvalidWeight)
         );
         assert_eq!(codes::WEIGHT_ERROR.number, 21_001);
     }

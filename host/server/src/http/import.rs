@@ -52,7 +52,7 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
     if planned.len() > MAX_PLANNED_SCOPES {
         return Err(ApiError::illegal(format!("planned may have at most {MAX_PLANNED_SCOPES} entries")));
     }
-    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    call.app.configs.read_barrier().await.map_err(muster_config::http::barrier_error)?;
     let mut results =
         call.app.configs.assess_import(&configs, &mut planned, (&call.principal, overwrite)).await?;
     if !dry_run {

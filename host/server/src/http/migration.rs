@@ -164,7 +164,7 @@ async fn change(call: &Call<'_>) -> HttpResult {
 
 impl MigrationApi {
     async fn catch_up(&self) -> Result<(), ApiError> {
-        self.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))
+        self.configs.read_barrier().await.map_err(muster_config::http::barrier_error)
     }
 
     async fn execute(&self, command: Command) -> Result<MigrationOutcome, ApiError> {

@@ -6,6 +6,7 @@ use super::{V1, V2};
 use crate::status::{corruption, raft_member};
 use muster_api::common::FORCE_FIELD_HINT;
 use muster_api::members::{GetRaftGroup, QuarantineEntry, RaftGroupStatus, RemainingVoters, RunRaftCommand};
+use muster_api::reasons::ErrorReason;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, HttpResult, HttpRoutes, POST};
@@ -108,10 +109,12 @@ async fn remove(store: &Store, request: &RunRaftCommand) -> Result<usize, ApiErr
             MembershipError::Unknown { .. } | MembershipError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
             }
+            MembershipError::Timeout { .. } => {
+                ApiError::server_error(&error).with_reason(&ErrorReason::OutcomeUnknown)
+            }
             MembershipError::InProgress
             | MembershipError::AlreadyBootstrapped { .. }
             | MembershipError::CatchingUp { .. }
-            | MembershipError::Timeout { .. }
             | MembershipError::Refused { .. } => ApiError::server_error(&error),
         })?;
         tracing::warn!(

@@ -2,7 +2,7 @@
 
 use super::plan::Action;
 use crate::naming::check::{changes, warn_of_gaps};
-use crate::naming::older_node;
+use crate::naming::previous_release;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding};
@@ -29,7 +29,7 @@ async fn compare(
     let BindCheck { scope, check, .. } = request.clone();
     let request =
         CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok() };
-    older_node::compare(server, &request).await
+    previous_release::compare(server, &request).await
 }
 
 impl BindingChange {

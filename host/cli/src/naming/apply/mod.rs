@@ -5,7 +5,7 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
-use super::older_node;
+use super::previous_release;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
@@ -89,7 +89,7 @@ async fn apply(
     }
     if !(admit_services(&plans).await? && admit_bindings(&binding_changes)?) {
         if services.iter().flat_map(|declared| declared.checks.values()).any(|check| check.hides_failing()) {
-            return Err(older_node::unsupported("hide-failing"));
+            return Err(previous_release::unsupported("hide-failing"));
         }
         warn("the node runs an older release, which cannot tell beforehand whether it accepts all changes");
     }

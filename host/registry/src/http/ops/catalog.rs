@@ -4,6 +4,7 @@ use super::service;
 use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, ServicePage, ServiceSearch};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::errors::service_not_found;
 use crate::http::{codes, forms, long_reply};
 use crate::naming::PublishedServices;
 use crate::wire::Hosts;
@@ -186,8 +187,10 @@ pub(crate) fn instances_of_cluster(
 ) -> Result<Vec<Arc<Instance>>, ApiError> {
     let missing = |text| ApiError::coded(StatusCode::NOT_FOUND, codes::SERVER_ERROR, text);
     let published = call.app.lists.current(service)?;
-    let published =
-        published.ok_or_else(|| missing(format!("service {} is not found!", service.grouped())))?;
+    let published = published.ok_or_else(|| {
+        missing(format!("service {} is not found!", service.grouped()))
+            .with_reason(&service_not_found(service))
+    })?;
     let is_in_cluster = |instance: &&Arc<Instance>| *instance.cluster == *cluster;
     let found = published.snapshot.instances.iter().filter(is_in_cluster);
     let found: Vec<_> = found.map(|one| reported(&published.snapshot, one)).collect();

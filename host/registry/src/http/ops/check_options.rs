@@ -2,6 +2,7 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use muster_api::reasons::ErrorReason;
 use muster_core::check_binding::BoundCheck;
 use muster_core::ids::ServiceKey;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
@@ -46,8 +47,10 @@ fn ensure_upgraded(call: &Call<'_>, option: &str) -> Result<(), ApiError> {
     if call.app.naming.is_cluster_upgraded() {
         return Ok(());
     }
-    Err(ApiError::illegal(format!(
+    let text = format!(
         "{option}: needs release 0.7.0 on all members; upgrade or start the others (see `muster status`), \
          or omit the option"
-    )))
+    );
+    let reason = ErrorReason::UpgradeRequired { option: option.into(), release: "0.7.0".into() };
+    Err(ApiError::illegal(text).with_reason(&reason))
 }

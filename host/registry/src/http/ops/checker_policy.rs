@@ -4,6 +4,7 @@ use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use http::StatusCode;
+use muster_api::reasons::ErrorReason;
 use muster_core::access::{Action, ResourceKind};
 use muster_core::plugin::{Descriptor, Settings};
 use muster_settings::plugin_secrets::parse_reference;
@@ -34,7 +35,9 @@ pub(super) async fn authorize(
         descriptor.name,
         privileged.join(", ")
     );
-    Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
+    let reason =
+        ErrorReason::PrivilegedCheckSettings { check: descriptor.name.clone(), keys: privileged.join(", ") };
+    Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text).with_reason(&reason))
 }
 
 /// Returns whether the caller is an administrator, a key that imports, or a local program while no

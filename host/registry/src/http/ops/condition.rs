@@ -9,6 +9,7 @@ use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use http::StatusCode;
+use muster_api::reasons::ErrorReason;
 use muster_core::ServiceKey;
 use muster_core::cluster::owner::hash;
 use muster_core::service::ServiceMetadata;
@@ -42,5 +43,6 @@ pub(super) async fn check<'a>(
     }
     let text =
         "the settings of the service have changed since they were read; nothing was saved. Read them again";
-    Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text))
+    Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text)
+        .with_reason(&ErrorReason::ServiceChanged))
 }

@@ -1,13 +1,13 @@
 //! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
 use super::done;
-use super::{catalog, client};
+use super::{catalog, catch_up, client};
 use crate::filters::SubscriberInfo;
 use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::http::errors::{invalid_instance, over_quota};
+use crate::http::errors::{invalid_instance, over_quota, service_not_found};
 use crate::http::forms;
 use crate::http::params::is_true;
 use crate::http::reply::ResponseBody;
@@ -94,10 +94,13 @@ pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
 /// Fails for an unknown service (N067), and for a new persistent instance at a denied address.
 pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
+    catch_up::with_service(call, &service).await?;
     let Some(published) = call.app.lists.current(&service)? else {
         let text =
             format!("service not found, namespace: {}, service: {}", service.namespace(), service.grouped());
-        return Err(ApiError::bad_request(codes::INSTANCE_ERROR, text));
+        return Err(
+            ApiError::bad_request(codes::INSTANCE_ERROR, text).with_reason(&service_not_found(&service))
+        );
     };
     let Instance { ip, port, cluster, .. } = &instance;
     let is_absent = published.snapshot.find(ip, *port, cluster).is_none();
@@ -122,6 +125,7 @@ pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
 
 /// Updates the given fields of an existing instance's overlay (N070–N073).
 pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
+    catch_up::with_instance(call, &service).await?;
     let instance = find(call, &service)?;
     let metadata = call.params.get("metadata").map(|text| forms::metadata(Some(text))).transpose()?;
     let enabled = forms::enabled(call)?;
@@ -354,8 +358,12 @@ pub(crate) enum BatchEdit {
 pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<UpdatedInstances, ApiError> {
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
-    let published = call.app.lists.current(&service)?;
     let entries = forms::batch_entries(call)?;
+    let has_all = |found: &ServiceSnapshot| {
+        !entries.is_empty() && select_instances(call, found, &entries).len() >= entries.len()
+    };
+    catch_up::unless(call, &service, |found| found.is_some_and(has_all)).await?;
+    let published = call.app.lists.current(&service)?;
     let instances =
         published.map(|published| select_instances(call, &published.snapshot, &entries)).unwrap_or_default();
     let edit = match edit {

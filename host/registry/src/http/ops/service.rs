@@ -1,15 +1,17 @@
 //! Operations on services and service clusters.
 
 use super::done;
-use super::{check_options, checker, condition};
+use super::{catch_up, check_options, checker, condition};
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
+use crate::http::errors::{invalid_timing, service_not_found};
 use crate::http::forms::{self, ServiceForm};
 use muster_api::naming::{
     HealthChecker, NacosCluster, NacosService, NacosServiceClusters, ServiceSelector, pairs,
 };
+use muster_api::reasons::ErrorReason;
 use muster_core::access::{Action, Principal};
 use muster_core::check_timing;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
@@ -29,6 +31,7 @@ pub(crate) use muster_api::naming::decimal;
 /// Creates a service (N127–N129).
 pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
+    catch_up::unless(call, &service, |found| found.is_none()).await?;
     call.app.naming.create_service(service, metadata).await?;
     Ok(done(call))
 }
@@ -36,6 +39,7 @@ pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
 /// Replaces a service's threshold, metadata and selector (N132, N133).
 pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
+    catch_up::with_service(call, &service).await?;
     let _guard = condition::check(call, &service).await?;
     call.app.naming.update_service(service, metadata).await?;
     Ok(done(call))
@@ -58,11 +62,14 @@ pub(crate) fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), 
 fn validate_flags(metadata: &Metadata, keys: &[&str]) -> Result<(), ApiError> {
     let invalid =
         keys.iter().find(|key| metadata.get(key).is_some_and(|value| !matches!(value, "true" | "false")));
-    invalid.map_or(Ok(()), |key| Err(ApiError::illegal(format!("metadata {key}: must be true or false"))))
+    let Some(&key) = invalid else { return Ok(()) };
+    let reason = ErrorReason::MetadataNotBoolean { key: key.into() };
+    Err(ApiError::illegal(format!("metadata {key}: must be true or false")).with_reason(&reason))
 }
 
 /// Removes an empty service (N130, N131).
 pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> HttpResult {
+    catch_up::unless(call, &service, |found| found.is_some_and(|found| found.instances.is_empty())).await?;
     call.app.naming.delete_service(service).await?;
     Ok(done(call))
 }
@@ -73,7 +80,7 @@ pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Serv
         let namespace = service.namespace();
         let grouped = service.grouped();
         let text = format!("service not found, namespace: {namespace}, serviceName: {grouped}");
-        ApiError::bad_request(codes::SERVICE_NOT_EXIST, text)
+        ApiError::bad_request(codes::SERVICE_NOT_EXIST, text).with_reason(&service_not_found(service))
     };
     if let Some(published) = call.app.published().get(service) {
         return Ok(published.snapshot.clone());
@@ -84,8 +91,10 @@ pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Serv
 
 /// Returns a service whose instances are all known, or 404.
 pub(crate) fn found(app: &NamingApi, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
-    let missing =
-        || ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped()));
+    let missing = || {
+        ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped()))
+            .with_reason(&service_not_found(service))
+    };
     Ok(app.lists.current(service)?.ok_or_else(missing)?.snapshot.clone())
 }
 
@@ -181,11 +190,14 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     let use_instance_port = call.params.flag("useInstancePort4Check", call.bool_syntax())?.unwrap_or(true);
     call.params.required("healthChecker")?;
     let metadata = cluster_metadata(call)?;
+    catch_up::with_service(call, &service).await?;
     let Some(published) = call.app.lists.current(&service)? else {
         let group = service.group();
         let name = service.name();
         let text = format!("service not found groupName: {group},serviceName: {name}");
-        return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
+        return Err(
+            ApiError::bad_request(codes::SERVER_ERROR, text).with_reason(&service_not_found(&service))
+        );
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
     let checker = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
@@ -199,7 +211,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
 /// Parses and validates the parameter `metadata` of a service cluster.
 pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
     let metadata = forms::metadata(call.params.get("metadata"))?;
-    check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
+    check_timing::validate(&metadata).map_err(invalid_timing)?;
     validate_flags(&metadata, &[KEY_BATCHES, KEY_HIDE_FAILING])?;
     Ok(metadata)
 }

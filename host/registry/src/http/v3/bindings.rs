@@ -4,6 +4,7 @@ use super::comparison;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
+use crate::http::errors::invalid_timing;
 use crate::http::ops::{check_options, checker};
 use crate::http::router::Table;
 use http::StatusCode;
@@ -114,7 +115,7 @@ async fn parse(
     let stored = begin(call, scope).await?;
     let metadata =
         check_timing::to_metadata([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
-    check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
+    check_timing::validate(&metadata).map_err(invalid_timing)?;
     if check.port == Some(0) {
         return Err(ApiError::illegal("port: must be from 1 to 65535"));
     }
@@ -183,8 +184,12 @@ fn make_room(rules: &CheckRules, scope: &BindingScope) -> Result<Option<String>,
         return Ok(None);
     }
     let removed = rules.bindings().iter().find(|binding| binding.stored.check.is_none());
-    let full =
-        || ApiError::illegal(format!("there are already {MAX_CHECK_BINDINGS} check bindings; unbind one"));
+    let full = || {
+        ApiError::illegal(format!(
+            "there are already {MAX_CHECK_BINDINGS} check bindings; unbind one. `muster status` names those \
+             that match nothing"
+        ))
+    };
     Ok(Some(removed.ok_or_else(full)?.stored.scope.id()))
 }
 

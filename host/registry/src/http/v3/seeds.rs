@@ -8,6 +8,7 @@ use crate::http::{NamingApi, ParamLimits};
 use muster_api::import::{
     MEMBERS_NOT_SEEDED, PutSeeds, SeedReport, SeededInstance, SeededService, SkippedSeed,
 };
+use muster_api::reasons::ErrorReason;
 use muster_cluster::RequestKind;
 use muster_core::naming::{SeedError, SeedLifetime};
 use muster_core::{Instance, Millis, ServiceKey, ids, validate};
@@ -73,7 +74,8 @@ async fn put(call: &Call<'_>) -> HttpResult {
     if !all.missing.is_empty() {
         let missing: Vec<_> =
             all.missing.iter().map(|one| format!("{}: {}", one.member, one.reason)).collect();
-        return Err(ApiError::server_error(&format!("{MEMBERS_NOT_SEEDED}; {}", missing.join("; "))));
+        let text = format!("{MEMBERS_NOT_SEEDED}; {}", missing.join("; "));
+        return Err(ApiError::server_error(&text).with_reason(&ErrorReason::MembersNotSeeded));
     }
     let responses = || all.value.iter().map(|response| &response.value);
     let refused: BTreeMap<_, _> = responses().flat_map(|response| response.refused.iter().copied()).collect();

@@ -62,7 +62,7 @@ export async function submitChange(change: Change, conflict = text.changedSinceO
 export function refusalOf({ refusal }: Review): Error | undefined {
   if (!refusal) return undefined;
   return explained(
-    new ApiError(refusal.message, refusal.status, refusal.code ?? undefined),
+    new ApiError(refusal.message, refusal.status, refusal.code ?? undefined, refusal.reason),
     text.changedSinceOpened,
   ) as Error;
 }

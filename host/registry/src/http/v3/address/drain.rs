@@ -12,6 +12,7 @@ use crate::http::{codes, reply};
 use futures_util::future::try_join_all;
 use http::StatusCode;
 use muster_api::naming::{AddressInstance, DrainAddress, describe_refusals};
+use muster_api::reasons::ErrorReason;
 use muster_core::Millis;
 use muster_core::access::Action;
 use muster_raft::AuditContext;
@@ -50,8 +51,10 @@ async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, A
         if !matches!(outcome, DrainOutcome::Refused(_)) {
             effect = "the drain may have disabled only some instances";
         }
-        let unfinished =
-            |reason: &str| ApiError::server_error(&format!("{effect}, so run it again: {reason}"));
+        let unfinished = |text: &str, cause: Option<ErrorReason>| {
+            ApiError::server_error(&format!("{effect}, so run it again: {text}"))
+                .with_reason(&ErrorReason::DrainUnfinished { cause: cause.map(Box::new) })
+        };
         match outcome {
             DrainOutcome::Refused(refusals)
                 if elapsed >= REPLICATION_GRACE || call.app.peers.is_standalone() =>
@@ -59,9 +62,11 @@ async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, A
                 let text = format!("{effect}, because {}", describe_refusals(&refusals));
                 return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
             }
-            DrainOutcome::Failed(reason) if elapsed >= RETRY_TIMEOUT => return Err(unfinished(&reason)),
+            DrainOutcome::Failed(text, cause) if elapsed >= RETRY_TIMEOUT => {
+                return Err(unfinished(&text, cause));
+            }
             DrainOutcome::Committed if elapsed >= RETRY_TIMEOUT => {
-                return Err(unfinished("this member has not seen all of them disabled"));
+                return Err(unfinished("this member has not seen all of them disabled", None));
             }
             _ => tokio::time::sleep(RETRY_DELAY).await,
         }

@@ -9,6 +9,7 @@ use crate::http::error::ApiError;
 use crate::naming::WriteError;
 use futures_util::future::try_join_all;
 use muster_api::naming::DrainRefusal;
+use muster_api::reasons::{ErrorReason, HasReason};
 use muster_cluster::RequestKind;
 use muster_core::audit::AuditActor;
 use muster_raft::{AuditContext, ProposeError};
@@ -39,12 +40,12 @@ pub(super) enum DrainOutcome {
     /// Nothing was written.
     Refused(Vec<DrainRefusal>),
     /// Any of the writes may have been committed.
-    Failed(String),
+    Failed(String, Option<ErrorReason>),
 }
 
 impl From<ApiError> for DrainOutcome {
     fn from(error: ApiError) -> Self {
-        Self::Failed(error.text().into_owned())
+        Self::Failed(error.text().into_owned(), error.reason())
     }
 }
 
@@ -53,9 +54,9 @@ pub(super) async fn submit(app: &NamingApi, request: &DrainRequest) -> DrainOutc
     match app.naming.leader() {
         Some(leader) if leader == app.peers.own_id() => execute(app, request).await,
         Some(leader) => app.peers.request_one(leader, DRAIN, request).await.unwrap_or_else(|missing| {
-            DrainOutcome::Failed(format!("leader {}: {}", missing.member, missing.reason))
+            DrainOutcome::Failed(format!("leader {}: {}", missing.member, missing.reason), None)
         }),
-        None => DrainOutcome::Failed("the cluster has no leader".into()),
+        None => DrainOutcome::Failed("the cluster has no leader".into(), Some(ErrorReason::NoLeader)),
     }
 }
 
@@ -72,7 +73,10 @@ async fn execute(app: &NamingApi, request: &DrainRequest) -> DrainOutcome {
     };
     match result {
         Ok(outcome) => outcome.unwrap_or_else(DrainOutcome::from),
-        Err(_) => DrainOutcome::Failed(ProposeError::Timeout { after: DECISION_TIMEOUT }.to_string()),
+        Err(_) => DrainOutcome::Failed(
+            ProposeError::Timeout { after: DECISION_TIMEOUT }.to_string(),
+            Some(ErrorReason::OutcomeUnknown),
+        ),
     }
 }
 
