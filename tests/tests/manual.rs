@@ -85,6 +85,7 @@ task_pages! {
     install: "host/docs/operations/install.md",
     member_lookups: "host/docs/operations/member-lookups.md",
     migrating_from_nacos: "host/docs/operations/migrating-from-nacos.md",
+    incidents: "host/docs/operations/incidents.md",
     monitoring: "host/docs/operations/monitoring.md",
     multi_tenancy: "host/docs/operations/multi-tenancy.md",
     other_languages: "sdk/docs/other-languages.md",

@@ -5,7 +5,7 @@
 use muster_api::access::AuditObject;
 
 /// Parses a description from `muster_core::persist::audit`.
-pub(crate) fn parse(text: &str) -> AuditObject {
+pub fn parse(text: &str) -> AuditObject {
     recognize(text).unwrap_or_else(|| named("other", text))
 }
 

@@ -6,7 +6,7 @@
 //! People from an identity provider have no stored account: their tokens name their groups, which have roles.
 
 mod accounts;
-mod audit_object;
+pub mod audit_object;
 mod authenticate;
 mod authenticator;
 mod directory_logins;
@@ -15,6 +15,7 @@ pub mod files;
 pub mod http;
 mod identities;
 pub mod key_backup;
+mod key_expiry;
 mod known_logins;
 mod migration;
 mod monitor;

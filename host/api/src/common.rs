@@ -4,6 +4,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 types! {
+    /// A problem in words.
+    pub struct CodedFinding {
+        /// The code of a `Problem`, `services-unknown`, or one that begins with `rule-` or `migration-`.
+        pub code: String,
+        pub what: String,
+        /// The remedy.
+        #[serde(rename = "do")]
+        pub advice: String,
+    }
+
     /// The body of an error response. A rejected login has the shape of `AccessDenial` instead.
     pub struct ErrorBody {
         /// Nacos's error code.

@@ -1,13 +1,14 @@
 //! The state of everything that the caller may see.
 
-use crate::common::MissingMember;
+use crate::common::{CodedFinding, MissingMember};
 use crate::views::ServiceSummary;
 use muster_core::Millis;
 use muster_core::cluster::quorum::Quorum;
+use muster_core::incidents::Incident as GroupedIncident;
 use muster_core::naming::InstanceCause;
 
 types! {
-    /// Get the problems, the worst incident and totals.
+    /// Get the incidents, the problems and totals.
     ///
     /// Open to every caller who may list namespaces. Each part is filtered by the permissions of the caller.
     /// Works without a quorum.
@@ -24,6 +25,18 @@ types! {
         pub problem_count: usize,
         /// Details of the first problem of a service.
         pub incident: Option<Incident>,
+        /// Largest first; at most 20.
+        #[serde(default)]
+        pub incidents: Vec<GroupedIncident>,
+        /// Including those that are not listed.
+        #[serde(default)]
+        pub incident_count: usize,
+        /// The problems that neither an incident nor flapping covers; worst first, at most 100.
+        #[serde(default)]
+        pub other_problems: Vec<Problem>,
+        /// Including those that are not listed.
+        #[serde(default)]
+        pub other_problem_count: usize,
         /// Null without the permission to read any service.
         pub services: Option<ServiceTotals>,
         /// Null without the permission to read any configuration.
@@ -34,6 +47,34 @@ types! {
         pub missing_members: Vec<MissingMember>,
     }
 
+    /// List the failures and losses of instances that began together, and the changes before them.
+    ///
+    /// Considers only the services and changes that the caller may read. Works without a quorum.
+    #[derive(Default)]
+    pub struct ListIncidents {
+        /// Default: all namespaces; with `serviceName`, that service is in `public`.
+        pub namespace_id: Option<String>,
+        /// The group of `serviceName`. Default: `DEFAULT_GROUP`.
+        pub group_name: Option<String>,
+        /// Only the incidents and problems of this service.
+        pub service_name: Option<String>,
+    }
+
+    pub struct IncidentList {
+        pub time: u64,
+        /// Largest first; at most 20.
+        pub incidents: Vec<GroupedIncident>,
+        /// Including those that are not listed.
+        pub incident_count: usize,
+        /// The problems of services that no incident covers; worst first, at most 100.
+        pub problems: Vec<CodedFinding>,
+        /// Including those that are not listed.
+        pub problem_count: usize,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    #[derive(Default)]
     pub struct ServiceTotals {
         pub total: usize,
         /// Services without instances are not counted.
@@ -45,6 +86,15 @@ types! {
         /// Enabled and unhealthy.
         pub unhealthy_instances: usize,
         pub disabled_instances: usize,
+        /// Lost in the last hour, and not replaced.
+        #[serde(default)]
+        pub lost_instances: usize,
+        /// The healthy services that have neither a problem nor a lost instance.
+        #[serde(default)]
+        pub untroubled: usize,
+        /// The services that have either.
+        #[serde(default)]
+        pub troubled: usize,
     }
 
     pub struct ConfigTotals {
@@ -111,13 +161,14 @@ types! {
         /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its
         /// failures hide none. `batches-skipped`: a check leaves out instances that are registered in a
         /// batch. `service-unverified`: newcomers are listed because their check gives no verdicts.
+        /// `service-unchecked`, `service-flapping` and `service-warning`: see its `concerns`.
         /// The other codes are for a service that declares a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
             code: ProblemCode,
             severity: Severity,
             since: Option<u64>,
-            service: ServiceSummary,
+            service: Box<ServiceSummary>,
         },
         Quorum {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Quorum)))]
@@ -174,6 +225,7 @@ codes! {
 
 routes! {
     GetOverview: Get "/v3/admin/muster/overview", Read Namespaces => Overview;
+    ListIncidents: Get "/v3/admin/muster/incidents", Read Services => IncidentList;
 }
 
 /// A variant of [`Problem`].
@@ -227,6 +279,8 @@ problem_codes! {
     ClockDiffers: Member,
     ServiceMultiplePrimaries: Service,
     ServiceNoPrimary: Service,
+    ServiceUnchecked: Service,
+    ServiceFlapping: Service,
     ServiceDegraded: Service,
     ServiceEmpty: Service,
     ServiceUnverified: Service,
@@ -251,6 +305,7 @@ problem_codes! {
     ChecksLate: Member,
     CertificateExpiring: Member,
     SecretsExposed: Member,
+    ServiceWarning: Service,
     BatchesSkipped: Service,
     ConfigStale: Config,
 }

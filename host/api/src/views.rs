@@ -2,9 +2,11 @@
 //!
 //! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
-use crate::common::{MissingMember, ServiceParams};
+use crate::common::{MissingMember, ServiceParams, is_default};
 use crate::naming::{CheckSource, HealthChecker, InstanceOrigin, ServiceSelector};
 use muster_core::access::LoginEnded;
+use muster_core::concern::Concern;
+use muster_core::incidents::CauseCount;
 use muster_core::naming::{HealthSummary, InstanceCause};
 use muster_core::plugin::Outcome;
 use muster_core::{Metadata, ServiceKey};
@@ -25,11 +27,15 @@ routes! {
 
 types! {
     /// List services with their actually and effectively healthy instances, subscribers and checkers.
+    #[derive(Default)]
     pub struct ListServiceSummaries {
         /// Default: all namespaces.
         pub namespace_id: Option<String>,
         /// Only services with an instance whose `ip:port` contains this.
         pub address: Option<String>,
+        /// Only services whose name or group contains this, in any case, or the `ip:port`, service cluster
+        /// or a metadata value of a listed or lost instance.
+        pub search: Option<String>,
     }
 
     pub struct ServiceSummaries {
@@ -50,6 +56,21 @@ types! {
         pub subscribers: usize,
         /// The checker types that probe its instances.
         pub checkers: BTreeSet<String>,
+        /// The instances that were lost in the last hour, and not replaced. They are not in `total`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub lost: usize,
+        /// The start of its oldest current failure or loss, if that is known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub since: Option<u64>,
+        /// The most frequent cause of those.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub cause: Option<CauseCount>,
+        /// At most one of each kind.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub concerns: Vec<Concern>,
+        /// The ids of its incidents. Absent from the details of a service.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub incidents: Vec<String>,
     }
 
     /// Get a service with its clusters and instances, and the cause for each unhealthy instance.

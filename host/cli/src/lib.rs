@@ -8,6 +8,7 @@ mod documentation;
 mod durations;
 mod explain;
 mod health;
+mod incidents;
 mod init;
 mod invocation;
 mod log;
@@ -116,6 +117,12 @@ enum Command {
     /// LAG is the number of log entries that a member is behind; WRITES is whether it can register persistent
     /// instances. Exits with 0 if the cluster is healthy, and 1 if it is not or the node does not respond.
     Status(status::ClusterStatusArgs),
+    /// Show what is down, since when, and what changed before
+    ///
+    /// Groups the failures and losses of instances that began together, and names what they have in common.
+    /// Then lists the other problems of services, such as checks without verdicts. It considers only the
+    /// services and changes that you may read. Incidents do not change the exit code.
+    Incidents(incidents::IncidentArgs),
     /// Explain an instance's health, a subscriber's list or a client's configuration
     Explain {
         #[command(subcommand)]
@@ -275,6 +282,7 @@ pub fn run(release_memory: fn()) -> ExitCode {
         Command::Health(health) => health::run(&health),
         Command::CheckConfig { file, output } => check_config::run(file.as_deref(), output),
         Command::Status(status) => status::run(&status),
+        Command::Incidents(arguments) => incidents::run(&arguments),
         Command::Explain { command } => explain::run(command),
         Command::Service { command } => naming::service::run(&command),
         Command::Check { command } => naming::check::run(&command),

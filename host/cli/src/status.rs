@@ -3,12 +3,11 @@
 use super::access::lockouts;
 use super::node_api::NodeClient;
 use super::{Failure, columns, exit, runtime};
+use crate::incidents::{describe_finding, headline};
 use crate::output::OutputArgs;
 use muster_api::members::{
-    ClusterHealth, CodedFinding, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport,
-    StatusResponse,
+    ClusterHealth, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport, StatusResponse,
 };
-use muster_base::escape;
 use muster_server::format_size;
 use serde::Deserialize;
 use serde_json::json;
@@ -16,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of lines in a list of warnings.
 const MAX_LISTED_WARNINGS: usize = 20;
+const MAX_HEADLINES: usize = 3;
 
 const HEADERS: [&str; 12] = [
     "MEMBER",
@@ -71,10 +71,11 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
         (true, false) => "The cluster has no problems, but its members may answer differently.",
         (true, true) => "The cluster is healthy.",
     };
-    let mut lines = vec![columns::with_header(&HEADERS, rows), String::new(), verdict.to_owned()];
-    lines.extend(findings.iter().map(describe));
+    let mut lines = headlines(health);
+    lines.extend([columns::with_header(&HEADERS, rows), String::new(), verdict.to_owned()]);
+    lines.extend(findings.iter().map(describe_finding));
     lines.extend(health.migration.as_ref().map(crate::migration::describe));
-    lines.extend(list("Warnings:", warnings.iter().map(describe), health.warning_count));
+    lines.extend(list("Warnings:", warnings.iter().map(describe_finding), health.warning_count));
     lines.extend(check_warnings(statuses.iter().flatten()));
     lines.extend(refused_registrations(statuses.iter().flatten()));
     let access: Vec<_> = statuses.iter().map(|status| status.as_ref()?.access.as_ref()).collect();
@@ -84,8 +85,14 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     lines.join("\n")
 }
 
-fn describe(finding: &CodedFinding) -> String {
-    format!("- {}\n  -> {}", escape::line(&finding.what), escape::line(&finding.advice))
+/// Returns the first lines of the largest incidents.
+fn headlines(health: &ClusterHealth) -> Vec<String> {
+    let hint = match health.incidents.len() {
+        0 => return Vec::new(),
+        1..=MAX_HEADLINES => "  -> see `muster incidents`\n",
+        _ => "  -> see `muster incidents`, which lists further ones\n",
+    };
+    health.incidents.iter().take(MAX_HEADLINES).map(headline).chain([hint.to_owned()]).collect()
 }
 
 /// Returns the first of `total` items under a title, or nothing if there are none.

@@ -236,6 +236,11 @@ impl ServiceClient<'_> {
         self.fetch(GetServiceState { consistency, overrides: true, ..GetServiceState::default() }).await
     }
 
+    /// Like [`Self::state_with_overrides`], with the concerns of each instance.
+    pub async fn state_with_concerns(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        self.fetch(GetServiceState { overrides: true, concerns: true, ..GetServiceState::default() }).await
+    }
+
     /// Turns a missing service into an error.
     pub fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, Failure> {
         state.ok_or_else(|| {

@@ -102,6 +102,11 @@ pub enum AuditLogKind {
     Health,
 }
 
+/// Returns the name of the instance at `ip:port` in the health log.
+pub(crate) fn instance_resource(service: &ServiceKey, instance: &str) -> Box<str> {
+    format!("instance {instance} of {service}").into()
+}
+
 /// Describes a health transition and its reason.
 pub fn health_transition(
     service: &ServiceKey,
@@ -117,10 +122,5 @@ pub fn health_transition(
     let health =
         field("healthy", if healthy { "false" } else { "true" }, if healthy { "true" } else { "false" });
     let fields = vec![health, field("because", "", reason)];
-    ResourceChange {
-        resource: format!("instance {instance} of {service}").into(),
-        existed: true,
-        exists: true,
-        fields,
-    }
+    ResourceChange { resource: instance_resource(service, instance), existed: true, exists: true, fields }
 }

@@ -68,11 +68,11 @@ fn history_bytes(per_service: u16) -> usize {
 }
 
 #[test]
-fn history_of_100_000_instances_takes_at_most_32_mb() {
+fn history_of_100_000_instances_takes_at_most_40_mb() {
     for per_service in [1, 100] {
         let bytes = history_bytes(per_service);
         println!("{per_service} instances per service: {bytes} bytes");
-        assert!((4_000_000..32_000_000).contains(&bytes), "{per_service} per service: {bytes} bytes");
+        assert!((4_000_000..40_000_000).contains(&bytes), "{per_service} per service: {bytes} bytes");
     }
 }
 

@@ -27,7 +27,7 @@ struct Bus {
     log: Mutex<EventLog>,
     hooks: RwLock<Vec<Arc<HookQueue>>>,
     reasons: Mutex<CheckReasons>,
-    history: RwLock<HealthHistory>,
+    history: Arc<RwLock<HealthHistory>>,
 }
 
 impl Events {
@@ -40,7 +40,7 @@ impl Events {
             log: Mutex::default(),
             hooks: RwLock::new(hooks.iter().cloned().map(HookQueue::new).collect()),
             reasons: Mutex::default(),
-            history: RwLock::default(),
+            history: Arc::default(),
         }))
     }
 
@@ -66,6 +66,11 @@ impl Events {
     /// Returns the health history. Recording waits while the guard is held.
     pub fn history(&self) -> RwLockReadGuard<'_, HealthHistory> {
         self.0.history.read()
+    }
+
+    /// Returns the health history, for a reader that does not know the bus.
+    pub fn shared_history(&self) -> Arc<RwLock<HealthHistory>> {
+        self.0.history.clone()
     }
 
     /// Returns the recent events, newest first.

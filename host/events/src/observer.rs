@@ -146,6 +146,7 @@ impl Observer {
             self.observe_services(|_| true).await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
             self.events.log().expire(now);
+            self.events.history_mut().expire(now);
             self.events.reasons().expire(now);
             // Only now have the changes that this node caught up on become events.
             if is_confirmed {

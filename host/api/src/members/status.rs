@@ -2,11 +2,13 @@
 
 use super::{RaftCorruption, RaftMember};
 use crate::access::AccessStatus;
+pub use crate::common::CodedFinding;
 use crate::common::is_default;
 use crate::migration::MigrationSummary;
 use crate::plugins::SkippedPluginFile;
 use muster_core::cluster::lag::Lag;
 use muster_core::cluster::{MemberState, NodeId};
+use muster_core::incidents::Incident;
 use muster_core::plugin_failure::LastingFailures;
 use serde::Deserialize;
 use serde_json::Value;
@@ -47,21 +49,14 @@ types! {
         pub warnings: Vec<CodedFinding>,
         /// Including those that are not listed.
         pub warning_count: usize,
+        /// The largest incidents, at most 20. They do not affect `well`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub incidents: Vec<Incident>,
         /// The queried node first.
         pub members: Vec<MemberReport>,
         /// Present during a migration from Nacos.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub migration: Option<MigrationSummary>,
-    }
-
-    /// A problem in words.
-    pub struct CodedFinding {
-        /// The code of a `Problem`, `services-unknown`, or one that begins with `rule-` or `migration-`.
-        pub code: String,
-        pub what: String,
-        /// The remedy.
-        #[serde(rename = "do")]
-        pub advice: String,
     }
 
     /// A member's status, as the queried node received it.

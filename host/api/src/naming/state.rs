@@ -1,8 +1,9 @@
 //! A service with its checks and instances, as the CLI reads it.
 
 use super::{CheckState, InstanceOrigin, Pairs, ServiceSelector, pairs};
-use crate::common::{ServiceParams, is_default};
+use crate::common::{MissingMember, ServiceParams, is_default};
 use muster_core::check_state::CheckState as InstanceCheckState;
+use muster_core::concern::{Concern, ConcernKind};
 use muster_core::instance::{Instance, Overlay};
 use muster_core::naming::ServiceSnapshot;
 
@@ -20,6 +21,9 @@ types! {
         /// Add `origin` and `overrides` to each instance, and `registered` if it has overrides.
         #[serde(default, skip_serializing_if = "is_default")]
         pub overrides: bool,
+        /// Add `concerns` to the instances that have any. This asks the other members.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub concerns: bool,
         /// `strong` includes every acknowledged write, and needs a quorum. Default: `local`.
         pub consistency: Option<ReadConsistency>,
     }
@@ -40,6 +44,9 @@ types! {
         /// One for each service cluster that has instances or stored settings.
         pub checks: Vec<CheckState>,
         pub instances: I,
+        /// The members whose `concerns` are missing.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
     }
 
     /// An instance with its actual health.
@@ -78,6 +85,9 @@ types! {
         /// Whether it is a newcomer that clients get without a pass, because its check gives no verdicts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub unverified: bool,
+        /// Worst first. Only in the details of a service, and on request in its state.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub concerns: Vec<Concern>,
     }
 
     /// The values of an instance that operators can override.
@@ -114,7 +124,12 @@ impl CheckProgress {
         let held_back = service.is_held_back(instance);
         let has_timed_out = instance.check.awaits_readiness() && instance.check.lacks_verdicts();
         let is_listed = instance.healthy && instance.enabled && !held_back;
-        Self { check_state: instance.check_state(), held_back, unverified: is_listed && has_timed_out }
+        Self {
+            check_state: instance.check_state(),
+            held_back,
+            unverified: is_listed && has_timed_out,
+            concerns: Vec::new(),
+        }
     }
 }
 
@@ -129,12 +144,16 @@ impl InstanceState {
     }
 
     /// Returns its health and the state of its check in one word.
-    pub const fn health(&self) -> &'static str {
+    pub fn health(&self) -> &'static str {
+        let has = |kind| self.check.concerns.iter().any(|concern| concern.kind == kind);
         match self.check.check_state {
             _ if !self.healthy => "unhealthy",
             _ if self.check.held_back => "held-back",
             _ if self.check.unverified => "unverified",
+            _ if has(ConcernKind::Unchecked) => "unchecked",
             Some(InstanceCheckState::Pending) => "pending",
+            _ if has(ConcernKind::Flapping) => "flapping",
+            _ if has(ConcernKind::Warning) => "warning",
             _ => "healthy",
         }
     }

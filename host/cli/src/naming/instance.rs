@@ -8,9 +8,9 @@ use crate::columns::table;
 use crate::output::{OutputArgs, or_dash, pairs, rows};
 use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
-use crate::{Failure, exit, origin, print_line, runtime, warn};
+use crate::{Failure, exit, incidents, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use muster_api::naming::{InstanceState, InstanceValues, SetInstanceHealth};
+use muster_api::naming::{InstanceState, InstanceValues, ServiceState, SetInstanceHealth};
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -131,9 +131,16 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     result.map(|()| exit::OK)
 }
 
+/// Returns the state of a service with everything that the members know of its instances.
+pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<ServiceState, Failure> {
+    let state = client.existing(client.state_with_concerns().await?)?;
+    incidents::warn_of_missing(&state.missing_members);
+    Ok(state)
+}
+
 async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    let mut instances = client.existing(client.state_with_overrides().await?)?.instances;
+    let mut instances = observed_state(&client).await?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
     if !output.print(&json!(instances))? {
         print_table(&instances);
@@ -180,7 +187,7 @@ pub(super) fn print_table(instances: &[InstanceState]) {
 
 async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
-    let state = client.existing(client.state_with_overrides().await?)?;
+    let state = observed_state(&client).await?;
     let instance = arguments.find(&client, &state)?;
     if !output.print(&json!(instance))? {
         let row = |(name, cell): (&&str, String)| vec![name.to_lowercase(), cell];

@@ -5,14 +5,16 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
+use super::losses::Losses;
+use super::outage::{InstanceAddress, Outage};
 use super::reasons::Reason;
 use super::track::{Counts, HealthState, Track};
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
-use arcstr::ArcStr;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 
 /// Maximum number of transitions per service, so that one flapping service cannot evict all others.
 pub const MAX_SERVICE_TRANSITIONS: u16 = 500;
@@ -22,23 +24,6 @@ const MAX_DEPARTED: usize = 20_000;
 const MAX_LOG_BYTES: usize = 12 << 20;
 /// Memory of a transition without its text: an entry of a half-full tree, and the headers of three strings.
 const TRANSITION_BYTES: usize = 2 * (16 + size_of::<Transition>()) + 3 * 24;
-
-/// Identifies an instance within its service.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InstanceAddress {
-    /// IP address or host name.
-    pub ip: ArcStr,
-    /// Port number.
-    pub port: u16,
-    /// Service cluster.
-    pub cluster: ArcStr,
-}
-
-impl From<&Instance> for InstanceAddress {
-    fn from(instance: &Instance) -> Self {
-        Self { ip: instance.ip.clone(), port: instance.port, cluster: instance.cluster.clone() }
-    }
-}
 
 /// A change of an instance's health, or of a service's state for another reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +45,14 @@ pub struct Transition {
 }
 
 impl Transition {
+    /// Gives its cause to an outage of its instance, if that began with it.
+    pub(crate) fn explain(&self, outage: &mut Outage) {
+        if self.at == outage.since && self.state == HealthState::Unhealthy {
+            outage.cause = self.cause;
+            outage.reason.clone_from(&self.reason);
+        }
+    }
+
     fn bytes(&self) -> usize {
         let address = self.instance.as_ref().map_or(0, |instance| instance.ip.len() + instance.cluster.len());
         TRANSITION_BYTES + address + self.reason.as_ref().map_or(0, Reason::size)
@@ -119,6 +112,7 @@ pub struct HealthHistory {
     log_bytes: usize,
     next_sequence: u64,
     members: BTreeMap<Box<str>, MemberHistory>,
+    losses: Losses,
 }
 
 impl HealthHistory {
@@ -135,6 +129,7 @@ impl HealthHistory {
         let shift = |time: &mut Millis| *time = time.shifted(offset);
         self.recorded_since.iter_mut().for_each(shift);
         self.log.values_mut().for_each(|transition| shift(&mut transition.at));
+        self.losses.shift(offset);
         for member in self.members.values_mut() {
             member.track.shift(offset);
             member.transitions.iter_mut().for_each(|(at, _)| shift(at));
@@ -206,6 +201,59 @@ impl HealthHistory {
             events.push(event(kind, address));
         }
         events
+    }
+
+    /// Forgets the losses that are too old.
+    pub fn expire(&mut self, now: Millis) {
+        self.losses.expire(now);
+    }
+
+    /// Returns the instances that were lost and not replaced.
+    pub(crate) fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
+        self.losses.iter()
+    }
+
+    pub(crate) const fn has_all_losses(&self) -> bool {
+        self.losses.is_complete()
+    }
+
+    /// Describes an instance that does not work. If that has yet to be recorded, it begins `now`.
+    pub(crate) fn outage(&self, now: Millis, service: &ServiceKey, instance: &Instance) -> Outage {
+        let key = self.instance_key(service, instance);
+        let track = self.instances.get(key);
+        let since = track.since().filter(|_| track.state() == HealthState::Unhealthy);
+        let mut outage = Outage::new(service, instance, since.unwrap_or(now));
+        outage.is_exact = since.is_none() || track.is_exact();
+        outage.is_expected |=
+            instance.ephemeral && self.losses.has_replacement(self.service_key(service), key);
+        if track.has_never_worked && outage.cause == Cause::Heartbeat {
+            outage.cause = Cause::Request;
+            outage.is_expected = true;
+        }
+        outage
+    }
+
+    /// Records that an instance was added or enabled.
+    pub(super) fn arrive(&mut self, now: Millis, service: &ServiceKey, new: &Instance, is_founder: bool) {
+        self.losses.arrive(now, self.service_key(service), self.instance_key(service, new), is_founder);
+    }
+
+    /// Records that an enabled instance was `lost`, or else deregistered or disabled.
+    pub(super) fn depart(&mut self, now: Millis, service: &ServiceKey, old: &Instance, lost: Option<Cause>) {
+        let service_key = self.service_key(service);
+        let key = self.instance_key(service, old);
+        if self.losses.cancel_departure(service_key, key, lost.is_none() || old.check.is_newcomer()) {
+            return;
+        }
+        let Some(cause) = lost else { return self.losses.vacate(now, service_key) };
+        let mut outage = Outage { is_lost: true, ..self.outage(now, service, old) };
+        let is_own = |transition: &&Transition| transition.instance.as_ref() == Some(&outage.address);
+        if old.healthy {
+            outage.cause = cause;
+        } else if let Some(failure) = self.transitions(service).find(is_own) {
+            failure.explain(&mut outage);
+        }
+        self.losses.insert(now, service_key, key, outage);
     }
 
     pub(super) fn service_mut(&mut self, service: &ServiceKey) -> &mut Track {

@@ -1,11 +1,12 @@
 //! The reasons of health transitions. Only one member runs a check; the others learn its verdict from the
 //! health log entry that is committed with the transition.
 
-use crate::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, health_transition};
+use crate::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, ResourceChange, instance_resource};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
 /// Time after which a reason is dropped if its transition was not observed.
@@ -13,13 +14,23 @@ const MAX_AGE: Millis = Millis::from_secs(30);
 const MAX_PENDING: usize = 100_000;
 
 /// A code and a message, separated by a space.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason(ArcStr);
 
 impl Reason {
     /// Creates a reason. `code` contains no space, and may be empty.
     pub fn new(code: &str, message: &str) -> Self {
         Self([code, message].join(" ").into())
+    }
+
+    /// Returns the new health and its reason from an item of the health log.
+    pub(crate) fn of_transition(change: &ResourceChange) -> Option<(bool, Self)> {
+        let field = |name: &str| change.fields.iter().find(|field| &*field.name == name);
+        let reason = match &*field("because")?.after {
+            CONFIRMED_BY_MEMBERS => Self::new("", CONFIRMED_BY_MEMBERS),
+            text => Self(text.into()),
+        };
+        Some((&*field("healthy")?.after == "true", reason))
     }
 
     /// Returns the code, which may be empty.
@@ -49,13 +60,9 @@ impl CheckReasons {
     /// Stores the reasons in an entry of the health log.
     pub fn record(&mut self, now: Millis, entry: &AuditEntry) {
         for change in entry.changes.iter().take(MAX_PENDING.saturating_sub(self.0.len())) {
-            let field = |name: &str| change.fields.iter().find(|field| &*field.name == name);
-            let Some((healthy, text)) = field("healthy").zip(field("because")) else { continue };
-            let reason = match &*text.after {
-                CONFIRMED_BY_MEMBERS => Reason::new("", CONFIRMED_BY_MEMBERS),
-                text => Reason(text.into()),
-            };
-            self.0.insert((change.resource.clone(), &*healthy.after == "true"), (now, reason));
+            if let Some((healthy, reason)) = Reason::of_transition(change) {
+                self.0.insert((change.resource.clone(), healthy), (now, reason));
+            }
         }
     }
 
@@ -64,7 +71,7 @@ impl CheckReasons {
         if self.0.is_empty() {
             return None;
         }
-        let resource = health_transition(service, &instance.address(), instance.healthy, "").resource;
+        let resource = instance_resource(service, &instance.address());
         self.0.remove(&(resource, instance.healthy)).map(|(_, reason)| reason)
     }
 

@@ -3,6 +3,7 @@
 use super::event::{Event, InstanceEvent, Subject};
 use super::history::{HealthHistory, Transition};
 use super::kind::EventKind;
+use super::losses::MIN_REPLACED_AGE;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
@@ -23,11 +24,19 @@ pub struct ServiceUpdate {
     pub lost: Vec<(Arc<Instance>, Cause)>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Tally {
+    counts: Counts,
+    /// The time since which the number of healthy instances is the same.
+    since: Millis,
+    /// When the service got its first instance; 0 if that was not observed.
+    founded_at: Millis,
+}
+
 /// The last observed state of all services.
 #[derive(Debug, Default)]
 pub struct ServiceTracker {
-    /// With the time since which the number of healthy instances is the same.
-    services: ServiceMap<(Arc<ServiceSnapshot>, (Counts, Millis))>,
+    services: ServiceMap<(Arc<ServiceSnapshot>, Tally)>,
     primaries: PrimaryTracker,
 }
 
@@ -44,7 +53,8 @@ impl ServiceTracker {
         track.start(now, counts.state());
         track.has_failed = counts.state() == HealthState::Unhealthy;
         self.primaries.observe(now, &snapshot.key, Some(&snapshot));
-        self.services.insert(snapshot.key.clone(), (snapshot, (counts, now)));
+        let tally = Tally { counts, since: now, founded_at: Millis(0) };
+        self.services.insert(snapshot.key.clone(), (snapshot, tally));
     }
 
     /// Records a later state, and returns the events. `check_reason` returns the verdict that caused the
@@ -59,7 +69,8 @@ impl ServiceTracker {
         let (old, before) = self.services.remove(service).unzip();
         let old = old.as_deref();
         let new = update.snapshot.as_deref();
-        let (before, since) = before.unwrap_or((Counts::default(), now));
+        let Tally { counts: before, since, founded_at } =
+            before.unwrap_or(Tally { counts: Counts::default(), since: now, founded_at: now });
         let empty = InstanceList::default();
         let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
         let differences = old_list.diff(new_list);
@@ -71,6 +82,17 @@ impl ServiceTracker {
         };
         let lost: BTreeMap<_, _> =
             update.lost.iter().map(|(lost, cause)| (lost.sort_key(), *cause)).collect();
+        let founded_at = if old_list.is_empty() { now } else { founded_at };
+        let is_enabled = |side: &Option<&Arc<Instance>>| side.is_some_and(|instance| instance.enabled);
+        // Departures come first, so that an arrival replaces them rather than an earlier loss.
+        for (old, new) in differences.iter().filter(|(old, new)| is_enabled(old) && !is_enabled(new)) {
+            let Some(old) = old else { continue };
+            history.depart(now, service, old, lost.get(&old.sort_key()).copied().filter(|_| new.is_none()));
+        }
+        let arrivals = differences.iter().filter(|(old, new)| !is_enabled(old) && is_enabled(new));
+        for new in arrivals.filter_map(|(_, new)| *new) {
+            history.arrive(now, service, new, now.since(founded_at) < MIN_REPLACED_AGE);
+        }
         let mut pass = Pass {
             now,
             service,
@@ -102,8 +124,9 @@ impl ServiceTracker {
         let mut events = pass.events;
         events.extend(self.primaries.observe(now, service, new));
         let since = if counts.healthy == before.healthy { since } else { now };
+        let tally = Tally { counts, since, founded_at };
         match &update.snapshot {
-            Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), (counts, since))),
+            Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), tally)),
             None => history.remove_service(now, service),
         }
         events
@@ -137,6 +160,7 @@ impl Pass<'_> {
     fn add(&mut self, instance: &Arc<Instance>) {
         self.push(EventKind::InstanceAdded, self.subject(instance));
         let track = self.history.instance_mut(self.service, instance);
+        track.has_never_worked = !instance.healthy;
         if !instance.healthy || !track.has_failed {
             track.set(self.now, HealthState::of(instance));
             track.has_failed = !instance.healthy;
@@ -196,6 +220,7 @@ impl Pass<'_> {
         let track = self.history.instance_mut(self.service, instance);
         track.set(self.now, state);
         track.has_failed = !healthy;
+        track.has_never_worked = false;
         self.log(Some(instance), state, cause, reason.clone());
         if instance.enabled {
             self.last[usize::from(healthy)] = Some((cause, reason.clone()));

@@ -86,6 +86,8 @@ pub struct Track {
     pub(super) has_departed: bool,
     /// Whether the subject has failed, so that its recovery is an event.
     pub(super) has_failed: bool,
+    /// Whether an instance was registered as unhealthy, and has been so ever since.
+    pub(super) has_never_worked: bool,
     /// Number of a service's retained transitions.
     pub(super) transitions: u16,
 }

@@ -3,7 +3,24 @@
 use super::Naming;
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
-use std::collections::BTreeMap;
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of subscriptions of one service whose applications are read. A step ends after as many.
+const MAX_READ_SUBSCRIPTIONS: usize = 2_000;
+const MAX_APPLICATIONS: usize = 100;
+
+/// The subscribers of a service on one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubscribedApplications {
+    /// Their number.
+    pub subscribers: usize,
+    /// The applications that they name.
+    pub names: Vec<ArcStr>,
+    /// Whether they may name further ones.
+    pub is_partial: bool,
+}
 
 /// The registrations and subscriptions of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +36,30 @@ pub struct ClientUsage {
 }
 
 impl Naming {
+    /// Removes as many of `services` as fit into one step, and returns their subscribers on this node.
+    pub fn take_applications(
+        &self,
+        services: &mut Vec<ServiceKey>,
+    ) -> Vec<(ServiceKey, SubscribedApplications)> {
+        let mut found = Vec::new();
+        let mut work = 0;
+        while work < MAX_READ_SUBSCRIPTIONS
+            && let Some(service) = services.pop()
+        {
+            let all = self.registry.subscribers.get(&service);
+            let subscribers = all.map_or(0, BTreeMap::len);
+            let read = all.into_iter().flat_map(BTreeMap::values).take(MAX_READ_SUBSCRIPTIONS);
+            // SDKs send these in place of a name.
+            let is_name = |name: &&ArcStr| !matches!(name.as_str(), "" | "-" | "unknown");
+            let names: BTreeSet<_> = read.map(|subscription| &subscription.app).filter(is_name).collect();
+            let is_partial = subscribers > MAX_READ_SUBSCRIPTIONS || names.len() > MAX_APPLICATIONS;
+            let names = names.into_iter().take(MAX_APPLICATIONS).cloned().collect();
+            found.push((service, SubscribedApplications { subscribers, names, is_partial }));
+            work += 1 + subscribers;
+        }
+        found
+    }
+
     /// Returns the number of subscribers on this node, for each service that has any.
     pub fn subscriber_counts(&self) -> Vec<(ServiceKey, usize)> {
         let counts = self.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.len()));

@@ -1,6 +1,7 @@
 //! The steps and queries of the naming state that concern its [health checks](super::checks).
 
 use super::{FactSamples, Naming, ProbeReport, ProbedTargets, TargetId};
+use crate::concern::Concern;
 use crate::health::{CheckProfile, CheckRules, ParamOrigin};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -55,6 +56,20 @@ impl Naming {
     /// to be unchecked.
     pub fn unchecked_report(&mut self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
         self.checks.unchecked_report(&self.registry, known)
+    }
+
+    /// Returns the concerns of the instances that this node probes, for the next `max` services with any.
+    pub fn service_concerns(
+        &self,
+        after: Option<&ServiceKey>,
+        max: usize,
+    ) -> Vec<(ServiceKey, Vec<Concern>)> {
+        self.checks.service_concerns(after, max)
+    }
+
+    /// Returns up to `max` concerns of the instances that this node probes, by [`Instance::metadata_id`].
+    pub fn instance_concerns(&self, service: &ServiceKey, max: usize) -> Vec<(String, Concern)> {
+        self.checks.instance_concerns(&self.registry, service, max)
     }
 
     pub(super) fn select_check(&self, service: &ServiceKey, instance: &Instance) -> SelectedCheck {

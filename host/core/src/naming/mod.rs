@@ -50,7 +50,7 @@ mod view;
 
 pub use calls::Replacements;
 pub use causes::{CauseKind, InstanceCause};
-pub use census::ClientUsage;
+pub use census::{ClientUsage, SubscribedApplications};
 pub use checks::{
     BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
     MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,

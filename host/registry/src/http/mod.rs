@@ -82,6 +82,8 @@ pub struct NamingApi {
     pub prober: TestProber,
     /// Caches the subscriber counts of the other members.
     pub subscriber_counts: survey::SubscriberCountCache,
+    /// Caches the troubles of all services.
+    pub situation: survey::SituationCache,
 }
 
 impl NamingApi {
@@ -107,6 +109,8 @@ pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     handlers.register_with(ops::client::CONNECTION, api, ops::client::respond);
     handlers.register_with(survey::counts::SUBSCRIBER_COUNTS, api, survey::counts::respond);
     handlers.register_with(survey::causes::CAUSES, api, survey::causes::respond);
+    handlers.register_with(survey::concerns::CONCERNS, api, survey::concerns::respond);
+    handlers.register_with(survey::situation::SITUATION, api, survey::situation::respond);
     v3::address::member_requests(handlers, api);
     handlers.register_with(v3::clients::local::CLIENTS, api, v3::clients::local::respond_list);
     handlers.register_with(v3::clients::local::CLIENT, api, v3::clients::local::respond_detail);

@@ -80,6 +80,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     members::routes(&mut table.scope(&states.overview.surveyor, ResourceKind::Members));
     // Every caller may list namespaces. The route filters each of its parts.
     overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));
+    overview::incident_routes(&mut table.scope(&states.overview, ResourceKind::Services));
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
     let configs = states.configs.configs().clone();
     let access = (*states.access).clone();

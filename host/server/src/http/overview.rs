@@ -1,21 +1,24 @@
-//! `/v3/admin/muster/overview`: problems and totals, as far as the caller may see them.
+//! `/v3/admin/muster/overview` and `incidents`: the state of everything that the caller may see.
 
 use crate::survey::activity::View;
+use crate::survey::changes::RecentChanges;
 use crate::survey::cluster::{ClusterSurvey, Surveyor};
+use crate::survey::health::coded_findings;
 use crate::survey::problem::{self, Problem, Subject};
 use crate::survey::rules;
+use crate::survey::services::{ServiceFindings, examine};
 use crate::survey::settings_rules::RuleChecker;
-use muster_api::overview::{ClusterTotals, ConfigTotals, GetOverview, LoadSample, Overview, ServiceTotals};
-use muster_api::views::ServiceSummary;
+use muster_api::overview::{
+    ClusterTotals, ConfigTotals, GetOverview, IncidentList, ListIncidents, LoadSample, Overview,
+    ProblemCode as Code,
+};
 use muster_base::status::NodeStatus;
 use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_config::ConfigIndex;
-use muster_core::Millis;
 use muster_core::access::{AccessRequirement, Action, ResourceKind, ResourceRef};
 use muster_core::config::ConfigKey;
-use muster_core::events::HealthState;
-use muster_core::naming::ServiceStatus;
 use muster_core::rollout::RolloutStage;
+use muster_core::{Millis, ServiceKey};
 use muster_events::Events;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{HttpCall, HttpRoutes, V3};
@@ -32,6 +35,7 @@ pub(crate) struct OverviewApi {
     pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) services: Arc<NamingApi>,
     pub(crate) configs: Arc<ConfigIndex>,
+    pub(crate) changes: RecentChanges,
     pub(crate) rules: RuleChecker,
     pub(crate) rollouts: RolloutHandle,
     pub(crate) events: Events,
@@ -44,17 +48,54 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
     route!(table, V3, GetOverview => async overview);
 }
 
+pub(super) fn incident_routes(table: &mut HttpRoutes<'_, OverviewApi>) {
+    route!(table, V3, ListIncidents => async incidents);
+}
+
+pub(super) async fn examine_services(
+    call: &Call<'_>,
+    only: Option<ServiceKey>,
+) -> Result<ServiceFindings, ApiError> {
+    let naming = call.with_state(&*call.app.services);
+    Box::pin(examine(&naming, &call.app.events, &call.app.changes, only)).await
+}
+
+async fn incidents(call: &Call<'_>, request: ListIncidents) -> Result<IncidentList, ApiError> {
+    let [namespace, group] = [request.namespace_id, request.group_name].map(Option::unwrap_or_default);
+    let only = request.service_name.map(|name| ServiceKey::new(&namespace, &group, &name));
+    if let Some(service) = &only {
+        call.authorize_action(Action::Read, ResourceRef::from(service))?;
+    }
+    let found = examine_services(call, only).await?;
+    let others = found.problems.iter().filter(|problem| !problem.is_covered());
+    Ok(IncidentList {
+        time: call.app.surveyor.clock.date().0,
+        incidents: found.incidents,
+        incident_count: found.incident_count,
+        problem_count: others.clone().count(),
+        problems: others.take(MAX_PROBLEMS).flat_map(coded_findings).collect(),
+        missing_members: missing_members(found.missing),
+    })
+}
+
 async fn overview(call: &Call<'_>, request: GetOverview) -> Result<Overview, ApiError> {
     let may_read = |kind| call.principal.satisfies(AccessRequirement::Permission(Action::Read, kind));
     let naming = call.with_state(&*call.app.services);
-    let (survey, summaries) =
-        tokio::join!(call.app.surveyor.survey(View::Overview), services::services(&naming));
-    let Aggregated { value: summaries, mut missing } = summaries?;
+    let (survey, found) =
+        tokio::join!(call.app.surveyor.survey(View::Overview), examine_services(call, None));
+    let ServiceFindings { incidents, incident_count, problems: of_services, totals, mut missing } = found?;
 
     let namespace = request.namespace_id.as_deref();
-    let (problems, stale_listeners) = problems(call, namespace, &survey, &summaries);
+    let (problems, stale_listeners) = problems(call, namespace, &survey, of_services);
     let worst = problems.iter().find_map(|problem| match &problem.subject {
-        Subject::Service { service } => Some((service.clone(), problem.since)),
+        _ if matches!(
+            problem.code,
+            Code::ServiceUnchecked | Code::ServiceFlapping | Code::ServiceWarning
+        ) =>
+        {
+            None
+        }
+        Subject::Service { service } => Some(((**service).clone(), problem.since)),
         _ => None,
     });
     let incident = match worst {
@@ -63,12 +104,17 @@ async fn overview(call: &Call<'_>, request: GetOverview) -> Result<Overview, Api
     };
     missing
         .extend(incident.missing.into_iter().chain(survey.missing.iter().cloned()).chain(truncated(&survey)));
+    let others = problems.iter().filter(|problem| !problem.is_covered());
     Ok(Overview {
+        incidents,
+        incident_count,
+        other_problem_count: others.clone().count(),
+        other_problems: others.take(MAX_PROBLEMS).cloned().map(Into::into).collect(),
         time: call.app.surveyor.clock.date().0,
         problem_count: problems.len(),
         problems: problems.into_iter().take(MAX_PROBLEMS).map(Into::into).collect(),
         incident: incident.value,
-        services: may_read(ResourceKind::Services).then(|| service_totals(&summaries)),
+        services: may_read(ResourceKind::Services).then_some(totals),
         configs: may_read(ResourceKind::Configs)
             .then(|| ConfigTotals { total: config_count(call, namespace), stale_listeners }),
         cluster: may_read(ResourceKind::Members).then(|| cluster_totals(&survey)),
@@ -81,19 +127,14 @@ pub(super) fn problems(
     call: &Call<'_>,
     namespace: Option<&str>,
     survey: &ClusterSurvey,
-    services: &[ServiceSummary],
+    of_services: Vec<Problem>,
 ) -> (Vec<Problem>, u64) {
     let may_read_members =
         call.principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Members));
     let is_visible =
         |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
     let (mut problems, stale_listeners) = rules::of_configs(survey, is_visible);
-    problems.extend(
-        services.iter().filter_map(|service| rules::of_service(service, || since(&call.app.events, service))),
-    );
-    problems.extend(services.iter().filter_map(rules::of_primaries));
-    problems.extend(services.iter().filter_map(rules::of_batches));
-    problems.extend(services.iter().filter_map(rules::of_unverified));
+    problems.extend(of_services);
     // Everybody's writes fail without a quorum.
     problems.extend(rules::of_quorum(survey));
     if may_read_members {
@@ -105,23 +146,6 @@ pub(super) fn problems(
     problems.extend(rules::of_rollouts(survey, may_see_plugin, |plugin| paused_since(call, plugin)));
     problem::sort(&mut problems);
     (problems, stale_listeners)
-}
-
-/// Returns when this node saw the service get into its state; `None` if it found it so at startup.
-fn since(events: &Events, service: &ServiceSummary) -> Option<Millis> {
-    let history = events.history();
-    let key = &service.name.0;
-    let track = history.service(key);
-    // The history lags behind the snapshots by a moment.
-    let is_current = match service.health.status {
-        ServiceStatus::Down => track.state() == HealthState::Unhealthy,
-        ServiceStatus::Degraded => track.state() == HealthState::Degraded,
-        ServiceStatus::Empty => {
-            track.state() == HealthState::Unknown && history.transitions(key).next().is_some()
-        }
-        ServiceStatus::Healthy => false,
-    };
-    track.since().filter(|_| is_current && track.is_exact())
 }
 
 fn may_read_plugin(call: &Call<'_>, name: &str) -> bool {
@@ -142,23 +166,6 @@ fn truncated(survey: &ClusterSurvey) -> impl Iterator<Item = MissingMember> {
     let members =
         survey.members.iter().filter(|one| one.activity.as_ref().is_some_and(|all| all.stale.truncated));
     members.map(|one| MissingMember::new(&one.listed.address, "too many configurations have stale listeners"))
-}
-
-fn service_totals(services: &[ServiceSummary]) -> ServiceTotals {
-    let sum = |count: fn(&ServiceSummary) -> usize| services.iter().map(count).sum::<usize>();
-    ServiceTotals {
-        total: services.len(),
-        healthy: sum(|service| (service.health.status == ServiceStatus::Healthy).into()),
-        degraded: sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
-        down: sum(|service| match service.health.status {
-            ServiceStatus::Down => 1,
-            ServiceStatus::Empty => service.subscribers.min(1),
-            ServiceStatus::Healthy | ServiceStatus::Degraded => 0,
-        }),
-        instances: sum(|service| service.health.total),
-        unhealthy_instances: sum(|service| service.health.unhealthy()),
-        disabled_instances: sum(|service| service.health.disabled),
-    }
 }
 
 fn config_count(call: &Call<'_>, namespace: Option<&str>) -> usize {

@@ -6,11 +6,11 @@ use crate::survey::activity::View;
 use crate::survey::health::{add_migration, verdict, warn_of_unknown_services};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_api::migration::MigrationSummary;
+use muster_api::overview::ProblemCode;
 use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, V3};
-use muster_registry::http::survey as services;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -37,30 +37,31 @@ async fn status(call: &Call<'_>) -> HttpResult {
 }
 
 async fn health(call: &Call<'_>) -> ClusterHealth {
-    let naming = call.with_state(&*call.app.services);
-    let (survey, summaries) = tokio::join!(
+    let (survey, services) = tokio::join!(
         call.app.surveyor.survey(View::Overview),
-        timeout(SERVICES_TIMEOUT, services::services(&naming))
+        timeout(SERVICES_TIMEOUT, overview::examine_services(call, None))
     );
-    let summaries = match summaries {
+    let services = match services {
         _ if call.app.status.data_loaded.failure().is_some() => Err("this node has not loaded its data"),
-        Ok(Ok(summaries)) => Ok(summaries.value),
+        Ok(Ok(services)) => Ok(services),
         Ok(Err(_)) | Err(_) => Err("this node is overloaded or shutting down"),
     };
-    let (problems, _) = overview::problems(
-        call,
-        call.params.get("namespaceId"),
-        &survey,
-        summaries.as_deref().unwrap_or_default(),
-    );
-    let mut health = verdict(problems, survey.reports);
-    if let Err(reason) = summaries {
+    let failure = services.as_ref().err().copied();
+    let mut services = services.unwrap_or_default();
+    // The members' reports have these already.
+    services.problems.retain(|problem| problem.code != ProblemCode::ServiceWarning);
+    let (problems, _) = overview::problems(call, call.params.get("namespaceId"), &survey, services.problems);
+    let mut health = ClusterHealth { incidents: services.incidents, ..verdict(problems, survey.reports) };
+    if let Some(reason) = failure {
         warn_of_unknown_services(&mut health, reason);
     }
     if call.app.status.data_loaded.failure().is_none() {
         let rules = call.app.rules.clone();
         // It fails only during shutdown.
-        let warnings = tokio::task::spawn_blocking(move || rules.warnings()).await.unwrap_or_default();
+        let mut warnings = tokio::task::spawn_blocking(move || rules.warnings()).await.unwrap_or_default();
+        let caller = call.identify().await.unwrap_or_default();
+        // It comes first, because a long list is cut off.
+        warnings.splice(..0, call.app.rules.access.key_expiry_warning(&caller));
         health.warning_count += warnings.len();
         health.warnings.extend(warnings);
     }

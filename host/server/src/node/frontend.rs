@@ -1,12 +1,14 @@
 //! Builds the HTTP front end from the node's components.
 
 use super::registry::RunningRegistry;
+use super::service_inventory::RegistryInventory;
 use super::setup::{self, StartContext};
 use crate::http::{
     self, BackupApi, CoreApi, DailyCounts, MetricsApi, OpenApi, OverviewApi, RouteStates, WebConsole,
 };
 use crate::status::StatusCollector;
 use crate::survey::agreement::AgreementMonitor;
+use crate::survey::changes::RecentChanges;
 use crate::survey::cluster::Surveyor;
 use crate::survey::settings_rules::RuleChecker;
 use muster_access::AccessControl;
@@ -49,9 +51,14 @@ fn route_states(
 ) -> RouteStates {
     let StartContext { clock, status, store, links, port, access, .. } = context;
     let RunningRegistry { naming, binder, rollouts, plugin_status, roster, .. } = registry;
-    let published = naming.published().clone();
     let accounts = AccessControl::clone(access);
-    let used_namespaces = move || published.namespaces();
+    let backup = Arc::new(BackupApi {
+        store: store.clone(),
+        files: registry.files.clone(),
+        secret: setup::backup_secret(context.settings, &context.secrets),
+        clock: clock.clone(),
+        last_completed: Arc::default(),
+    });
     let events = super::events::api(context, registry);
     RouteStates {
         events: events.clone(),
@@ -68,7 +75,7 @@ fn route_states(
         configs: ConfigHttpState::new(
             configs.clone(),
             status.clone(),
-            used_namespaces,
+            RegistryInventory(naming.clone()),
             move |name, since| muster_config::http::AuthorStatus {
                 is_removed: accounts.is_removed(name),
                 is_logged_out: accounts.is_logged_out_since(name, since),
@@ -99,6 +106,7 @@ fn route_states(
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
+            changes: RecentChanges::new(store.clone(), configs.index().clone()),
             rules: RuleChecker {
                 settings: context.current_settings.clone(),
                 configs: configs.clone(),
@@ -109,13 +117,10 @@ fn route_states(
             status: status.clone(),
             rollouts: rollouts.clone(),
         }),
-        backup: Arc::new(BackupApi {
-            store: store.clone(),
-            files: registry.files.clone(),
-            secret: setup::backup_secret(context.settings, &context.secrets),
-            clock: clock.clone(),
-        }),
+        backup: backup.clone(),
         metrics: Arc::new(MetricsApi {
+            access: AccessControl::clone(access),
+            backup,
             events,
             registry: registry.services.clone(),
             collector,

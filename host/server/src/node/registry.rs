@@ -317,6 +317,7 @@ fn naming_api(
             Arc::new(settings.health.targets.clone()),
         ),
         subscriber_counts: http::survey::SubscriberCountCache::default(),
+        situation: http::survey::SituationCache::new(context.events.shared_history(), store.clone()),
     })
 }
 

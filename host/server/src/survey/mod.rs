@@ -4,10 +4,12 @@
 
 pub(crate) mod activity;
 pub(crate) mod agreement;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod health;
 pub(crate) mod problem;
 pub(crate) mod rules;
+pub(crate) mod services;
 pub(crate) mod settings_rules;
 mod stale;
 mod timeline;

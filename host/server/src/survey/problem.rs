@@ -4,6 +4,7 @@ use muster_api::overview::{self as api, ProblemCode as Code, Severity};
 use muster_api::views::ServiceSummary;
 use muster_core::Millis;
 use muster_core::cluster::quorum::Quorum;
+use muster_core::concern::ConcernKind;
 use std::cmp::Reverse;
 
 /// The effect of a problem on the cluster as a whole.
@@ -27,6 +28,9 @@ impl Impact {
             | Code::ServiceProtected
             | Code::ServiceSpared
             | Code::ServiceUnverified
+            | Code::ServiceUnchecked
+            | Code::ServiceFlapping
+            | Code::ServiceWarning
             | Code::BatchesSkipped
             | Code::ServiceMultiplePrimaries
             | Code::ServiceNoPrimary
@@ -47,7 +51,7 @@ impl Impact {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Problem {
     pub(crate) code: Code,
     pub(crate) severity: Severity,
@@ -58,7 +62,7 @@ pub(crate) struct Problem {
 }
 
 /// A problem in words.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Finding {
     /// The description of the problem.
     pub(crate) what: String,
@@ -72,9 +76,9 @@ impl Finding {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Subject {
-    Service { service: ServiceSummary },
+    Service { service: Box<ServiceSummary> },
     Quorum { quorum: Quorum },
     Member { member: String, value: Option<u64>, detail: Option<String>, advice: String },
     Plugin { plugin: String, members: Vec<String>, detail: Option<String> },
@@ -92,6 +96,14 @@ impl Problem {
         let member = member.to_owned();
         let advice = finding.advice.clone();
         Self::new(code, Subject::Member { member, value: None, detail: None, advice }, vec![finding])
+    }
+
+    /// Returns whether it says only that instances are down, which an incident or their flapping says too.
+    pub(crate) fn is_covered(&self) -> bool {
+        let Subject::Service { service } = &self.subject else { return false };
+        let is_flapping = service.concerns.iter().any(|concern| concern.kind == ConcernKind::Flapping);
+        matches!(self.code, Code::ServiceDown | Code::ServiceDegraded | Code::ServiceEmpty)
+            && (is_flapping || !service.incidents.is_empty())
     }
 
     pub(crate) fn with_since(self, since: Option<Millis>) -> Self {

@@ -11,6 +11,7 @@
 mod batches;
 mod busy_slots;
 mod capacity;
+mod concerns;
 mod facts;
 mod facts_state;
 mod fair_queue;

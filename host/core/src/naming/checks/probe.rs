@@ -9,7 +9,7 @@ use super::groups::{GroupKey, ProbeGroups};
 use super::history::VerdictHistory;
 use super::limits::ProbeLimits;
 use super::verdict_gap::VerdictGap;
-use super::warnings::WarningCounts;
+use super::warnings::WarnedTargets;
 use crate::check_state::{CheckRecord, STARTUP_PERIOD};
 use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
@@ -178,7 +178,7 @@ pub(super) struct ProbeScheduler {
     /// Number of times that suppression began.
     pub suppressions: u64,
     /// Targets with a warning.
-    pub warned: WarningCounts,
+    pub warned: WarnedTargets,
     /// When second opinions on any unhealthy target may next be requested.
     pub next_review: Millis,
     /// Most targets get the same verdict, so they share this allocation.
@@ -196,7 +196,7 @@ impl ProbeScheduler {
             overlaps: 0,
             suppressed: 0,
             suppressions: 0,
-            warned: WarningCounts::default(),
+            warned: WarnedTargets::default(),
             next_review: Millis(0),
             last_verdict: Arc::new(Verdict::from_host(Outcome::Inconclusive, "", "")),
         }
@@ -429,7 +429,7 @@ impl ProbeScheduler {
         let was_warned = std::mem::replace(&mut probe.warning_countdown, remaining) > 0;
         let is_warned = remaining > 0;
         let service = (was_warned != is_warned).then(|| probe.service.clone())?;
-        self.warned.change(service, is_warned);
+        self.warned.change(service, id, is_warned);
         Some(is_warned)
     }
 
@@ -438,6 +438,6 @@ impl ProbeScheduler {
         let Some(probe) = self.get_mut(id).filter(|probe| probe.warning_countdown > 0) else { return };
         probe.warning_countdown = 0;
         let service = probe.service.clone();
-        self.warned.change(service, false);
+        self.warned.change(service, id, false);
     }
 }

@@ -6,22 +6,23 @@ use crate::instance::{KEY_WARNING, KEY_WARNINGS, Metadata};
 use crate::naming::TargetId;
 use crate::persist::MetadataEdit;
 use crate::plugin::{Outcome, Verdict};
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of targets with a warning, for each service that has any.
+/// The targets with a warning, for each service that has any.
 #[derive(Debug, Default)]
-pub(super) struct WarningCounts(BTreeMap<ServiceKey, usize>);
+pub(super) struct WarnedTargets(BTreeMap<ServiceKey, BTreeSet<TargetId>>);
 
-impl WarningCounts {
-    pub(super) fn change(&mut self, service: ServiceKey, is_warned: bool) {
-        match self.0.entry(service) {
-            Entry::Vacant(vacant) if is_warned => drop(vacant.insert(1)),
-            Entry::Vacant(_) => {}
-            Entry::Occupied(mut occupied) if is_warned => *occupied.get_mut() += 1,
-            Entry::Occupied(occupied) if *occupied.get() == 1 => drop(occupied.remove()),
-            Entry::Occupied(mut occupied) => *occupied.get_mut() -= 1,
+impl WarnedTargets {
+    pub(super) fn change(&mut self, service: ServiceKey, id: TargetId, is_warned: bool) {
+        if is_warned {
+            self.0.entry(service).or_default().insert(id);
+        } else if self.0.get_mut(&service).is_some_and(|targets| targets.remove(&id) && targets.is_empty()) {
+            self.0.remove(&service);
         }
+    }
+
+    pub(super) const fn by_service(&self) -> &BTreeMap<ServiceKey, BTreeSet<TargetId>> {
+        &self.0
     }
 
     pub(super) fn service_count(&self) -> usize {
@@ -30,7 +31,7 @@ impl WarningCounts {
 
     /// Returns the counts of at most `max` services.
     pub(super) fn first(&self, max: usize) -> Vec<(ServiceKey, usize)> {
-        self.0.iter().take(max).map(|(service, count)| (service.clone(), *count)).collect()
+        self.0.iter().take(max).map(|(service, targets)| (service.clone(), targets.len())).collect()
     }
 }
 

@@ -4,10 +4,16 @@
 //! These parts are requested from all members, and those that do not respond are named.
 
 pub(super) mod causes;
+pub(super) mod concerns;
 pub(super) mod counts;
 mod incident;
+mod reports;
+mod shared;
+pub(super) mod situation;
 pub(super) mod summary;
 
 pub use counts::SubscriberCountCache;
 pub use incident::incident;
-pub use summary::{ServiceName, ServiceSummary, services};
+pub use shared::SharedResult;
+pub use situation::SituationCache;
+pub use summary::{ServiceName, ServiceSummary, VisibleServices, offload, services};

@@ -1,31 +1,70 @@
 //! Services with their instance and subscriber counts.
 
 use super::counts::SubscriberCounts;
-use crate::catalog::MAX_INLINE_ITEMS;
+use super::situation::Survey;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::long_reply;
 pub use muster_api::views::{ServiceName, ServiceSummary};
-use muster_cluster::Aggregated;
-use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_cluster::{Aggregated, MissingMember};
+use muster_core::access::Action;
+use muster_core::events::Outage;
 use muster_core::health::CheckRules;
+use muster_core::incidents::{Grouping, ServiceSituation, count_causes};
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::{Protection, ServiceSnapshot};
+use muster_core::{Metadata, ServiceKey};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The services that a caller may read.
+pub struct VisibleServices {
+    /// Sorted.
+    pub summaries: Vec<ServiceSummary>,
+    /// Their incidents.
+    pub grouping: Arc<Grouping>,
+    /// The number of lost instances, including those of services that no longer exist.
+    pub lost: usize,
+}
 
 pub(crate) fn of(
     snapshot: &ServiceSnapshot,
     protection: Protection,
     rules: &CheckRules,
     counts: &SubscriberCounts,
+    survey: &Survey,
 ) -> ServiceSummary {
+    let outages = outages(survey, &snapshot.key);
+    let oldest = outages.iter().min_by_key(|outage| outage.since);
+    let concerns = survey.situation.services.get(&snapshot.key).map(ServiceSituation::concerns);
     ServiceSummary {
         name: ServiceName(snapshot.key.clone()),
         ephemeral: snapshot.ephemeral,
         health: snapshot.summary(protection),
         subscribers: counts.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
+        lost: outages.iter().filter(|outage| outage.is_lost).count(),
+        since: oldest.filter(|outage| outage.is_exact).map(|outage| outage.since.0),
+        cause: count_causes(outages).into_iter().next(),
+        concerns: concerns.unwrap_or_default(),
+        incidents: Vec::new(),
     }
+}
+
+fn outages<'a>(survey: &'a Survey, service: &ServiceKey) -> &'a [Outage] {
+    survey.situation.services.get(service).map_or(&[], |service| &service.outages)
+}
+
+/// Returns whether a service, or a listed or lost instance of it, has the lower-case `text`.
+fn mentions(snapshot: &ServiceSnapshot, survey: &Survey, text: &str) -> bool {
+    let has = |value: &str| value.to_lowercase().contains(text);
+    let matches = |ip: &str, port: u16, cluster: &str, metadata: &Metadata| {
+        has(&format!("{ip}:{port}")) || has(cluster) || metadata.iter().any(|(_, value)| has(value))
+    };
+    let mut lost = outages(survey, &snapshot.key).iter().filter(|outage| outage.is_lost);
+    has(snapshot.key.as_grouped())
+        || snapshot.instances.iter().any(|one| matches(&one.ip, one.port, &one.cluster, &one.metadata))
+        || lost.any(|one| matches(&one.address.ip, one.address.port, &one.address.cluster, &one.metadata))
 }
 
 /// Returns whether `check` probes the instances of a service.
@@ -43,43 +82,55 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
 }
 
 /// Returns the services that the caller may read in `namespaceId`, or in all namespaces, sorted.
-/// With `address`, only those that have an instance whose `ip:port` contains it.
+/// The parameters `address` and `search` select among their summaries.
 ///
 /// # Errors
 /// Fails if the node is overloaded or shutting down.
-pub async fn services(call: &Call<'_>) -> Result<Aggregated<Vec<ServiceSummary>>, ApiError> {
-    let counts = SubscriberCounts::fetch(call.app).await?;
-    let missing = counts.missing();
+pub async fn services(call: &Call<'_>) -> Result<Aggregated<VisibleServices>, ApiError> {
+    let (counts, survey) = tokio::join!(SubscriberCounts::fetch(call.app), Survey::fetch(call.app));
+    let counts = counts?;
+    let survey = survey?;
+    let missing = MissingMember::merge([counts.missing(), survey.missing.clone()].concat());
     let published = call.app.naming.published().clone();
     let principal = call.principal.clone();
     let protection = call.app.lists.protection();
     let namespace = call.params.get("namespaceId").map(str::to_owned);
     let address = call.params.get("address").map(str::to_owned);
-    let is_cheap = address.is_none() && published.len() <= MAX_INLINE_ITEMS;
+    let search = call.params.get("search").map(str::to_lowercase);
     let summarize = move || {
+        let is_visible = |key: &ServiceKey| {
+            namespace.as_ref().is_none_or(|one| one == key.namespace())
+                && principal.allows(Action::Read, &key.into())
+        };
+        let is_selected = |service: &ServiceSnapshot| {
+            let has_address = |part| service.instances.iter().any(|one| one.address().contains(part));
+            address.as_deref().is_none_or(has_address)
+                && search.as_ref().is_none_or(|text| mentions(service, &survey, text))
+        };
+        let grouping = survey.grouping(is_visible);
+        let rules = published.check_rules();
         let mut summaries = Vec::new();
-        for namespace in namespace.map_or_else(|| published.namespaces(), |one| [one].into()) {
+        for namespace in namespace.clone().map_or_else(|| published.namespaces(), |one| [one].into()) {
             let keys = published.index(&namespace).all;
-            let may_read_all =
-                principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, &namespace));
-            let visible = keys
-                .range(0..keys.partition_point(|_| true))
-                .filter(|key| may_read_all || principal.allows(Action::Read, &(*key).into()));
-            let services = visible.filter_map(|key| published.get(key)).filter(|service| {
-                address.as_ref().is_none_or(|part| {
-                    service.snapshot.instances.iter().any(|instance| instance.address().contains(part))
-                })
-            });
-            summaries.extend(
-                services.map(|service| of(&service.snapshot, protection, &published.check_rules(), &counts)),
-            );
+            let visible = keys.iter().filter(|key| is_visible(key)).filter_map(|key| published.get(key));
+            summaries.extend(visible.filter(|one| is_selected(&one.snapshot)).map(|one| ServiceSummary {
+                incidents: grouping.ids.get(&one.snapshot.key).cloned().unwrap_or_default(),
+                ..of(&one.snapshot, protection, &rules, &counts, &survey)
+            }));
         }
-        summaries
+        let lost = survey.situation.outages().filter(|one| one.is_lost && is_visible(&one.service)).count();
+        VisibleServices { summaries, grouping, lost }
     };
-    let value = if is_cheap {
-        summarize()
-    } else {
-        call.app.lists.catalog().offload(&long_reply::caller(call), summarize).await?
-    };
-    Ok(Aggregated { value, missing })
+    Ok(Aggregated { value: offload(call, summarize).await?, missing })
+}
+
+/// Runs `work`, which grows with the registry, on a blocking thread and in one of the caller's slots.
+///
+/// # Errors
+/// Fails if the node is overloaded or shutting down.
+pub async fn offload<T: Send + 'static>(
+    call: &Call<'_>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    Ok(call.app.lists.catalog().offload(&long_reply::caller(call), work).await?)
 }

@@ -2,13 +2,16 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ops::{check_options, checker, instance, service};
+use crate::http::ops::{catch_up, check_options, checker, instance, service};
 use crate::http::router::{HttpResult, Table};
+use crate::http::survey::concerns::InstanceConcerns;
+use crate::http::survey::situation::Survey;
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
     CheckProgress, CheckState, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck, ServiceState,
     UndoCheck, ValidateCheck, ValidatedCheck, pairs,
 };
+use muster_cluster::{Aggregated, missing_members};
 use muster_core::access::Action;
 use muster_core::instance::Instance;
 use muster_core::naming::{Origins, OverriddenInstance, ServiceSnapshot};
@@ -34,6 +37,7 @@ struct Instances {
     /// The instances with overrides, by `ip:port:cluster`, if they were requested.
     overridden: Option<BTreeMap<String, OverriddenInstance>>,
     origins: Option<Origins>,
+    concerns: InstanceConcerns,
 }
 
 impl Serialize for Instances {
@@ -46,7 +50,10 @@ impl Serialize for Instances {
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
                 spared: self.snapshot.is_spared(instance),
-                check: CheckProgress::of(&self.snapshot, instance),
+                check: CheckProgress {
+                    concerns: self.concerns.of(instance),
+                    ..CheckProgress::of(&self.snapshot, instance)
+                },
                 origin: self.origins.as_ref().map(|origins| origins.of(instance)),
                 ..InstanceState::from(&**instance)
             }
@@ -59,6 +66,11 @@ async fn state(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     instance::ensure_consistency(call, &key).await?;
     let request: GetServiceState = call.parse()?;
+    let mut concerns = Aggregated::complete(InstanceConcerns::default());
+    if request.concerns {
+        let survey = Survey::fetch(call.app).await?;
+        concerns = InstanceConcerns::fetch(call.app, &survey, &key).await;
+    }
     let mut registered = HashMap::new();
     if request.registered {
         let key = key.clone();
@@ -89,7 +101,8 @@ async fn state(call: &Call<'_>) -> HttpResult {
         selector: (&stored.selector).into(),
         dns_name: call.app.published().dns_name(&key),
         checks: checks(call, &snapshot),
-        instances: Instances { snapshot, registered, overridden, origins },
+        instances: Instances { snapshot, registered, overridden, origins, concerns: concerns.value },
+        missing_members: missing_members(concerns.missing),
     };
     long_reply::json(call, state.instances.snapshot.instances.len(), reply::enveloped(state)).await
 }
@@ -140,6 +153,7 @@ async fn validate_check(call: &Call<'_>) -> Result<ValidatedCheck, ApiError> {
 /// Removes the stored settings of a service cluster, so that its named or default check applies again.
 async fn remove_check(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
+    catch_up::with_service(call, &key).await?;
     service::existing(call, &key)?;
     call.app.naming.remove_cluster(key, forms::cluster(call).to_owned()).await?;
     Ok(reply::data_ok())

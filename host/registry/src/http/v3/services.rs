@@ -4,7 +4,9 @@ use crate::http::call::Call;
 use crate::http::ops::{checker, condition, service, subscribers};
 use crate::http::router::{HttpResult, Table};
 use crate::http::survey::causes::Causes;
+use crate::http::survey::concerns::InstanceConcerns;
 use crate::http::survey::counts::SubscriberCounts;
+use crate::http::survey::situation::Survey;
 use crate::http::survey::{self, summary};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::CheckProgress;
@@ -28,8 +30,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
-    let Aggregated { value: services, missing } = survey::services(call).await?;
-    let list = ServiceSummaries { services, missing_members: missing_members(missing) };
+    let Aggregated { value, missing } = survey::services(call).await?;
+    let list = ServiceSummaries { services: value.summaries, missing_members: missing_members(missing) };
     long_reply::json(call, list.services.len(), reply::enveloped(list)).await
 }
 
@@ -37,11 +39,17 @@ async fn detail(call: &Call<'_>) -> HttpResult {
     let snapshot = service::found(call.app, &forms::service(call)?)?;
     let key = snapshot.key.clone();
     let origins = call.app.naming.step(move |naming, now| naming.origins(now, &key)).await?;
-    let (causes, counts) =
-        tokio::join!(Causes::fetch(call.app, &snapshot), SubscriberCounts::fetch(call.app));
+    let (causes, counts, survey) = tokio::join!(
+        Causes::fetch(call.app, &snapshot),
+        SubscriberCounts::fetch(call.app),
+        Survey::fetch(call.app)
+    );
     let counts = counts?;
-    let summary =
-        summary::of(&snapshot, call.app.lists.protection(), &call.app.published().check_rules(), &counts);
+    let survey = survey?;
+    let concerns = InstanceConcerns::fetch(call.app, &survey, &snapshot.key).await;
+    let missing = MissingMember::merge([causes.missing, counts.missing(), concerns.missing].concat());
+    let rules = call.app.published().check_rules();
+    let summary = summary::of(&snapshot, call.app.lists.protection(), &rules, &counts, &survey);
     let instances = snapshot.instances.iter().map(|instance| ServiceInstance {
         ip: instance.ip.to_string(),
         port: instance.port,
@@ -53,7 +61,10 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         effective_healthy: !snapshot.is_held_back(instance)
             && (snapshot.is_spared(instance)
                 || instance.is_shown_healthy(instance.enabled && summary.health.protected)),
-        check: CheckProgress::of(&snapshot, instance),
+        check: CheckProgress {
+            concerns: concerns.value.of(instance),
+            ..CheckProgress::of(&snapshot, instance)
+        },
         metadata: instance.metadata.clone(),
         cause: causes.value.of(instance),
         origin: Some(origins.of(instance)),
@@ -70,7 +81,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         version: writable.then(|| condition::version(&call.app.plugins, &stored)),
         clusters: clusters(call, &snapshot, &stored, writable),
         instances,
-        missing_members: missing_members(MissingMember::merge([causes.missing, counts.missing()].concat())),
+        missing_members: missing_members(missing),
     };
     long_reply::json(call, snapshot.instances.len(), reply::enveloped(detail)).await
 }

@@ -22,7 +22,16 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
     let warning_count = warnings.len() + notices.len();
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
-    ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }
+    ClusterHealth {
+        well,
+        agreed,
+        findings,
+        warnings,
+        warning_count,
+        incidents: Vec::new(),
+        members,
+        migration: None,
+    }
 }
 
 fn silent_source(members: &[MemberReport]) -> Option<CodedFinding> {
@@ -109,7 +118,7 @@ pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummar
     health.migration = Some(summary);
 }
 
-fn coded_findings(problem: &Problem) -> impl Iterator<Item = CodedFinding> {
+pub(crate) fn coded_findings(problem: &Problem) -> impl Iterator<Item = CodedFinding> {
     let code = json!(problem.code).as_str().unwrap_or_default().to_owned();
     problem.findings.iter().map(move |Finding { what, advice }| CodedFinding {
         code: code.clone(),

@@ -4,30 +4,57 @@ use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::overview::{ProblemCode as Code, Severity};
 use muster_api::views::ServiceSummary;
+use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::Millis;
+use muster_core::concern::{Concern, ConcernKind};
 use muster_core::config::ConfigKey;
 use muster_core::naming::ServiceStatus;
 use std::collections::BTreeMap;
 
-/// Returns the problem of a service, if it has one. `since` is when it got into its state; an empty service
-/// has such a time only if it was seen to lose its instances.
-pub(crate) fn of_service(
-    service: &ServiceSummary,
-    since: impl FnOnce() -> Option<Millis>,
-) -> Option<Problem> {
-    let explain = || {
-        let arguments = arguments(service);
-        format!(
-            "find the instances with `muster instance list {arguments}`, and see why with \
-             `muster explain instance {arguments} HOST:PORT`"
-        )
+/// Returns the problems of a service. `since` is when it got into its state; an empty service has such a
+/// time only if it was seen to lose its instances.
+pub(crate) fn of_service(service: &ServiceSummary, since: impl FnOnce() -> Option<Millis>) -> Vec<Problem> {
+    let problems =
+        [of_health(service, since), of_primaries(service), of_batches(service), of_unverified(service)];
+    let concerns = service.concerns.iter().map(|concern| of_concern(service, concern));
+    problems.into_iter().chain(concerns).flatten().collect()
+}
+
+fn explain_advice(service: &ServiceSummary) -> String {
+    let arguments = arguments(service);
+    format!(
+        "find the instances with `muster instance list {arguments}`, and see why with \
+         `muster explain instance {arguments} HOST:PORT`"
+    )
+}
+
+fn of_concern(service: &ServiceSummary, concern: &Concern) -> Option<Problem> {
+    let Concern { instances, failures, .. } = concern;
+    let (code, state) = match concern.kind {
+        ConcernKind::Unchecked => (Code::ServiceUnchecked, "gets no verdicts from its check".to_owned()),
+        ConcernKind::Flapping => {
+            (Code::ServiceFlapping, format!("is flapping, with up to {failures} failures"))
+        }
+        ConcernKind::Warning => (Code::ServiceWarning, "gets warnings from its check".to_owned()),
+        ConcernKind::Unknown => return None,
     };
+    let since = format_utc(concern.since, "%F %T UTC");
+    let cause = [&concern.message, &concern.code].into_iter().find(|text| !text.is_empty());
+    let cause = cause.map(|text| format!(": {text}")).unwrap_or_default();
+    let state = format!("{state} for {instances} of its instances since {since}{cause}");
+    Some(service_problem(service, code, &state, &explain_advice(service)).with_since(Some(concern.since)))
+}
+
+fn of_health(service: &ServiceSummary, since: impl FnOnce() -> Option<Millis>) -> Option<Problem> {
+    let explain = || explain_advice(service);
     let health = &service.health;
     let failing =
         || format!("has unhealthy instances: {} of {}", health.unhealthy(), health.total - health.disabled);
+    // Working instances that have yet to be probed do not show that none passes.
+    let awaits_passes = health.status == ServiceStatus::Degraded && health.pending.is_some();
     let (code, state, advice) = match health.status {
-        _ if health.spared.is_some() => (
+        _ if health.spared.is_some() && !awaits_passes => (
             Code::ServiceSpared,
             format!("{}; clients still get them, because none passes their check", failing()),
             format!("{}; if the check is wrong, see `muster check list`", explain()),
@@ -54,7 +81,7 @@ pub(crate) fn of_service(
 }
 
 /// Returns the problem of a service that declares a single primary, and has none or several.
-pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
+fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
     let primaries = service.health.primaries?;
     let list = format!("muster instance list {}", arguments(service));
     let (code, state, advice) = match primaries {
@@ -74,7 +101,7 @@ pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
 }
 
 /// Returns the problem of a service whose newcomers get calls although their check has given no verdict.
-pub(crate) fn of_unverified(service: &ServiceSummary) -> Option<Problem> {
+fn of_unverified(service: &ServiceSummary) -> Option<Problem> {
     let count = service.health.unverified?;
     let arguments = arguments(service);
     let state = format!("has new instances that are listed without a verdict of their check: {count}");
@@ -86,7 +113,7 @@ pub(crate) fn of_unverified(service: &ServiceSummary) -> Option<Problem> {
 }
 
 /// Returns the problem of a service whose check leaves out batches, as those of releases before 0.6.0 do.
-pub(crate) fn of_batches(service: &ServiceSummary) -> Option<Problem> {
+fn of_batches(service: &ServiceSummary) -> Option<Problem> {
     service.health.skips_batches.then(|| {
         let advice = format!(
             "try `muster service check {} --batches --dry-run`, or set `batches = true` in the named check; \
@@ -106,7 +133,11 @@ fn arguments(service: &ServiceSummary) -> String {
 fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
     let key = &service.name.0;
     let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
-    Problem::new(code, Subject::Service { service: service.clone() }, vec![Finding::new(what, advice)])
+    Problem::new(
+        code,
+        Subject::Service { service: Box::new(service.clone()) },
+        vec![Finding::new(what, advice)],
+    )
 }
 
 /// Returns one problem per configuration, and the total number of stale listeners.

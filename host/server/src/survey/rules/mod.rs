@@ -7,7 +7,7 @@ mod member;
 mod plugin_files;
 mod plugins;
 
-pub(crate) use clients::{of_batches, of_configs, of_primaries, of_service, of_unverified};
+pub(crate) use clients::{of_configs, of_service};
 pub(crate) use group::of_quorum;
 pub use member::format_size;
 pub(crate) use plugins::{of_plugins, of_rollouts};

@@ -1,0 +1,129 @@
+//! Selects the changes that preceded an incident.
+
+use crate::access::{ResourceKind, ResourceRef};
+use crate::check_binding::BindingScope;
+use crate::ids::ServiceKey;
+use crate::time::Millis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashSet};
+
+const LOOK_BACK: Millis = Millis::from_secs(600);
+const MAX_LISTED_CHANGES: usize = 20;
+
+/// The kind of a change. `drained`: an operator has disabled instances of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "PrecedingChangeKind")]
+#[expect(missing_docs, reason = "the names explain the variants")]
+pub enum ChangeKind {
+    ConfigPublished,
+    BetaChanged,
+    ConfigDeleted,
+    CheckChanged,
+    ServiceChanged,
+    BindingChanged,
+    Drained,
+    InstanceChanged,
+    PluginChanged,
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
+}
+
+/// A change without its content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PrecedingChange {
+    /// Time since the Unix epoch.
+    #[schemars(with = "u64")]
+    pub at: Millis,
+    /// The kind of change.
+    pub kind: ChangeKind,
+    /// Empty for a plugin or a binding.
+    pub namespace_id: String,
+    /// Empty for a plugin or a binding.
+    pub group_name: String,
+    /// A data id, a service, a plugin, or the scope of a binding.
+    pub name: String,
+    /// The host of an instance.
+    pub host: Option<String>,
+    /// Null without a login.
+    pub author: Option<String>,
+}
+
+/// The changes before an incident whose objects the caller may read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChangeSearch {
+    /// The latest of each kind and object; at most 20. Newest first, except that those of other services
+    /// and of other namespaces are last.
+    pub changes: Vec<PrecedingChange>,
+    /// Including those that are not listed.
+    pub count: usize,
+    /// Whether all records of that time were searched.
+    pub complete: bool,
+}
+
+/// The recent changes of all objects.
+#[derive(Debug, Default)]
+pub struct ChangeHistory {
+    /// In any order.
+    pub changes: Vec<PrecedingChange>,
+    /// The periods of which changes may be missing, each with its first and last time.
+    pub gaps: Vec<(Millis, Millis)>,
+}
+
+/// The relation of a change to the services of an incident, closest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Relation {
+    /// It applies to one of them, or they may use its object.
+    Close,
+    Remote,
+}
+
+impl ChangeHistory {
+    /// Returns the changes before `since` that may concern `services`, all of which the caller may read.
+    pub fn before(
+        &self,
+        since: Millis,
+        services: &BTreeSet<ServiceKey>,
+        may_read: impl Fn(&ResourceRef<'_>) -> bool,
+    ) -> ChangeSearch {
+        let start = since - LOOK_BACK;
+        let namespaces: HashSet<_> = services.iter().map(ServiceKey::namespace).collect();
+        let relation = |change: &PrecedingChange| {
+            let PrecedingChange { namespace_id: namespace, group_name: group, name, .. } = change;
+            let is_readable = |kind| may_read(&ResourceRef { kind, namespace, group, name });
+            let is_near = namespaces.contains(namespace.as_str());
+            match change.kind {
+                ChangeKind::ConfigPublished | ChangeKind::BetaChanged | ChangeKind::ConfigDeleted => {
+                    let relation = if is_near { Relation::Close } else { Relation::Remote };
+                    is_readable(ResourceKind::Configs).then_some(relation)
+                }
+                ChangeKind::PluginChanged => is_readable(ResourceKind::Plugins).then_some(Relation::Close),
+                // The readers of a service may list the bindings that cover it.
+                ChangeKind::BindingChanged => {
+                    let scope = BindingScope::parse_clusters(name)?;
+                    services.iter().any(|key| scope.covers_service(key)).then_some(Relation::Close)
+                }
+                _ if services.contains(&ServiceKey::new(namespace, group, name)) => Some(Relation::Close),
+                _ => (is_near && is_readable(ResourceKind::Services)).then_some(Relation::Remote),
+            }
+        };
+        let recent = self.changes.iter().filter(|change| (start..=since).contains(&change.at));
+        let mut found: Vec<_> = recent.filter_map(|change| Some((relation(change)?, change))).collect();
+        found.sort_by_key(|(relation, change)| (*relation, Reverse(change.at)));
+        let mut seen = HashSet::new();
+        found.retain(|&(_, change)| {
+            // One drain changes all services of its host.
+            let object = (&change.namespace_id, &change.group_name, &change.name);
+            seen.insert((change.kind, &change.host, change.host.is_none().then_some(object)))
+        });
+        ChangeSearch {
+            changes: found.iter().take(MAX_LISTED_CHANGES).map(|&(_, change)| change.clone()).collect(),
+            count: found.len(),
+            complete: self.gaps.iter().all(|(first, last)| *last < start || since < *first),
+        }
+    }
+}

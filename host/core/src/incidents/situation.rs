@@ -1,0 +1,226 @@
+//! Merges the current services with the members' histories and the durable health log.
+
+use super::flapping::flapping_instances;
+use crate::audit::{AuditEntry, instance_resource};
+use crate::concern::Concern;
+use crate::events::{HealthHistory, InstanceAddress, Outage, Reason};
+use crate::ids::{ServiceKey, ServiceMap};
+use crate::instance::{Cause, Instance};
+use crate::naming::{ServiceSnapshot, SubscribedApplications};
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// Maximum number of outages in a [`Recollection`], and of flapping instances.
+const MAX_RECALLED: usize = 2_000;
+
+/// The troubles of all services at one time.
+#[derive(Debug, Default)]
+pub struct Situation {
+    /// Time since the Unix epoch.
+    pub now: Millis,
+    /// Includes the services that were removed after losing their instances.
+    pub services: ServiceMap<ServiceSituation>,
+    /// The start of the longest history. Earlier losses are unknown.
+    pub recorded_since: Millis,
+    /// Whether a history is missing, or has exceeded a limit.
+    pub is_partial: bool,
+    /// The number of members that were asked for their subscribers.
+    pub members: usize,
+}
+
+/// The troubles of one service.
+#[derive(Debug)]
+pub struct ServiceSituation {
+    /// Its current state.
+    pub snapshot: Arc<ServiceSnapshot>,
+    /// Sorted by address.
+    pub outages: Vec<Outage>,
+    /// Its flapping instances.
+    pub flapping: BTreeMap<InstanceAddress, Concern>,
+    /// The concerns that the probing members report.
+    pub check_concerns: Vec<Concern>,
+    /// One item for each member that has reported its subscribers.
+    pub consumers: Vec<SubscribedApplications>,
+}
+
+/// The part of a member's history that a member with a shorter one lacks.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Recollection {
+    recorded_since: Millis,
+    is_partial: bool,
+    outages: Vec<Outage>,
+    flapping: Vec<(ServiceKey, InstanceAddress, Concern)>,
+}
+
+/// The latest entry of the health log for each instance; `None` if it is a recovery.
+#[derive(Debug, Default)]
+pub struct LoggedFailures(HashMap<Box<str>, Option<(Millis, Reason)>>);
+
+impl LoggedFailures {
+    /// Adds an entry that is older than all earlier ones.
+    pub fn add_older(&mut self, entry: &AuditEntry) {
+        for change in &entry.changes {
+            if let Some((healthy, reason)) = Reason::of_transition(change) {
+                self.0.entry(change.resource.clone()).or_insert((!healthy).then_some((entry.at, reason)));
+            }
+        }
+    }
+}
+
+impl ServiceSituation {
+    fn new(snapshot: Arc<ServiceSnapshot>) -> Self {
+        Self {
+            snapshot,
+            outages: Vec::new(),
+            flapping: BTreeMap::new(),
+            check_concerns: Vec::new(),
+            consumers: Vec::new(),
+        }
+    }
+
+    /// Returns one concern of each kind that its instances have.
+    pub fn concerns(&self) -> Vec<Concern> {
+        let mut all = Vec::new();
+        self.check_concerns.iter().chain(self.flapping.values()).for_each(|one| one.clone().add_to(&mut all));
+        all
+    }
+
+    pub(super) fn working(&self) -> impl Iterator<Item = &Arc<Instance>> {
+        self.snapshot.instances.iter().filter(|one| one.enabled && one.healthy && !one.is_starting())
+    }
+
+    fn listed(&self, address: &InstanceAddress) -> Option<&Arc<Instance>> {
+        self.snapshot.find(&address.ip, address.port, &address.cluster)
+    }
+
+    fn position(&self, address: &InstanceAddress) -> Option<usize> {
+        self.outages.binary_search_by(|outage| outage.address.cmp(address)).ok()
+    }
+
+    fn read_failures<H: Deref<Target = HealthHistory>>(&mut self, now: Millis, history: &impl Fn() -> H) {
+        let key = &self.snapshot.key;
+        // A replica beside a working primary is unhealthy by design.
+        let is_working = self.working().next().is_some();
+        let failing = self.snapshot.instances.iter().filter(|instance| {
+            let is_standby = is_working && instance.has_rejected_role();
+            instance.enabled && !instance.healthy && !is_standby
+        });
+        self.outages = failing.map(|instance| history().outage(now, key, instance)).collect();
+        if self.outages.is_empty() {
+            return;
+        }
+        for transition in history().transitions(key) {
+            if let Some(index) = transition.instance.as_ref().and_then(|address| self.position(address)) {
+                transition.explain(&mut self.outages[index]);
+            }
+        }
+    }
+
+    fn add_flapping(&mut self, address: InstanceAddress, concern: Concern) {
+        let is_in_use =
+            self.listed(&address).is_some_and(|one| one.enabled) || self.position(&address).is_some();
+        if is_in_use && self.flapping.get(&address).is_none_or(|known| known.failures < concern.failures) {
+            self.flapping.insert(address, concern);
+        }
+    }
+}
+
+impl Situation {
+    /// Reads this member's history. It calls `history` for each small part, so that a lock is held briefly.
+    pub fn observe<H: Deref<Target = HealthHistory>>(
+        now: Millis,
+        services: impl IntoIterator<Item = Arc<ServiceSnapshot>>,
+        history: impl Fn() -> H,
+    ) -> Self {
+        let recorded_since = history().recorded_since().unwrap_or(now);
+        let is_partial = !history().has_all_losses();
+        let mut situation = Self { now, recorded_since, is_partial, ..Self::default() };
+        for snapshot in services {
+            let mut service = ServiceSituation::new(snapshot);
+            service.read_failures(now, &history);
+            situation.services.insert(service.snapshot.key.clone(), service);
+        }
+        let losses: Vec<_> = history().losses().cloned().collect();
+        situation.add_outages(losses.into_iter().map(Arc::unwrap_or_clone));
+        for (key, service) in &mut situation.services {
+            let flapping = flapping_instances(now, &history(), key);
+            flapping.into_iter().for_each(|(address, concern)| service.add_flapping(address, concern));
+        }
+        situation
+    }
+
+    /// Returns all outages.
+    pub fn outages(&self) -> impl Iterator<Item = &Outage> {
+        self.services.values().flat_map(|service| &service.outages)
+    }
+
+    /// Returns the troubles that began `before` another member's history did.
+    pub fn recall(&self, before: Millis) -> Recollection {
+        let mut outages: Vec<_> = self.outages().filter(|outage| outage.since < before).collect();
+        // The health log has the failed checks too.
+        outages.sort_by_key(|outage| (!outage.is_lost, outage.cause == Cause::Check, outage.since));
+        let flapping = self.services.iter().flat_map(|(key, service)| {
+            let earlier = service.flapping.iter().filter(move |(_, concern)| concern.since < before);
+            earlier.map(|(address, concern)| (key.clone(), address.clone(), concern.clone()))
+        });
+        Recollection {
+            recorded_since: self.recorded_since,
+            is_partial: self.is_partial || outages.get(MAX_RECALLED).is_some_and(|outage| outage.is_lost),
+            outages: outages.into_iter().take(MAX_RECALLED).cloned().collect(),
+            flapping: flapping.take(MAX_RECALLED).collect(),
+        }
+    }
+
+    /// Adds the history of another member. The local state decides which instances are listed and healthy.
+    pub fn merge(&mut self, other: Recollection) {
+        self.recorded_since = self.recorded_since.min(other.recorded_since);
+        self.is_partial |= other.is_partial;
+        self.add_outages(other.outages);
+        for (key, address, concern) in other.flapping {
+            if let Some(service) = self.services.get_mut(&key) {
+                service.add_flapping(address, concern);
+            }
+        }
+    }
+
+    /// Takes the start of each failure that no member has observed from the health log.
+    pub fn date_failures(&mut self, log: &LoggedFailures) {
+        let outages = self.services.values_mut().flat_map(|service| &mut service.outages);
+        for outage in outages.filter(|outage| !outage.is_exact && outage.cause != Cause::Heartbeat) {
+            let address = format!("{}:{}", outage.address.ip, outage.address.port);
+            if let Some(Some((at, reason))) = log.0.get(&instance_resource(&outage.service, &address)) {
+                outage.since = outage.since.min(*at);
+                outage.is_exact = true;
+                outage.cause = Cause::Check;
+                outage.reason = Some(reason.clone());
+            }
+        }
+    }
+
+    fn add_outages(&mut self, outages: impl IntoIterator<Item = Outage>) {
+        let mut by_service = ServiceMap::<Vec<Outage>>::default();
+        for outage in outages {
+            by_service.entry(outage.service.clone()).or_default().push(outage);
+        }
+        for (key, outages) in by_service {
+            let removed = || ServiceSituation::new(Arc::new(ServiceSnapshot::empty(key.clone(), 0)));
+            let service = self.services.entry(key.clone()).or_insert_with(removed);
+            let mut losses = Vec::new();
+            for outage in outages {
+                if let Some(index) = service.position(&outage.address) {
+                    let known = &mut service.outages[index];
+                    if outage.since < known.since {
+                        *known = Outage { is_lost: known.is_lost, ..outage };
+                    }
+                } else if outage.is_lost && service.listed(&outage.address).is_none() {
+                    losses.push(outage);
+                }
+            }
+            service.outages.extend(losses);
+            service.outages.sort_by(|a, b| a.address.cmp(&b.address));
+        }
+    }
+}
