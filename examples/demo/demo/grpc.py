@@ -62,6 +62,10 @@ class Connection:
     def request(self, kind: str, body: Mapping[str, object]) -> None:
         self.message(self.open("/Request/request"), END_STREAM, kind, body)
 
+    def abort(self) -> None:
+        """Ends the connection without deregistering."""
+        self.socket.shutdown(socket.SHUT_RDWR)
+
     def receive(self) -> None:
         with suppress(OSError), self.socket, self.socket.makefile("rb") as reader:
             while len(head := reader.read(9)) == 9:

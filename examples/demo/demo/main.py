@@ -22,6 +22,9 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--port", type=int, default=8848, help="HTTP port of the nodes (default: 8848)")
     parser.add_argument("--shop-port", type=int, default=8080, help="port of the simulated instances (default: 8080)")
+    parser.add_argument(
+        "--incident", choices=story.INCIDENTS, default="beta", help="a bad beta release, or a zone's outage (default: beta)"
+    )
     return parser.parse_args()
 
 
@@ -30,7 +33,7 @@ def build() -> str:
     return subprocess.run([script, "--build-only"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
-def run(muster: str, directory: Path, port: int, shop_port: int) -> None:
+def run(muster: str, directory: Path, port: int, shop_port: int, incident: str) -> None:
     password = secrets.token_urlsafe(12)
     print(f"Starting three nodes. Their settings, logs and process ids are in {directory}", flush=True)
     with run_nodes(muster, directory, port, password) as nodes:
@@ -49,7 +52,7 @@ def run(muster: str, directory: Path, port: int, shop_port: int) -> None:
         applications = story.open_shop(operator, api.login("shop", password), shop_port)
         print(f"\n  Console:  http://{HOSTS[0]}:{port}/nacos/\n  User:     nacos\n  Password: {password}\n")
         print("Something will go wrong within a minute.", flush=True)
-        story.cause_incident(operator, applications)
+        story.INCIDENTS[incident](operator, applications)
         print("The incident has begun. Ctrl-C ends the demo.", flush=True)
         signal.pause()
 
@@ -60,7 +63,7 @@ def main() -> int:
     try:
         muster = os.environ.get("MUSTER") or build()
         with tempfile.TemporaryDirectory(prefix="muster-demo-") as directory:
-            run(muster, Path(directory), arguments.port, arguments.shop_port)
+            run(muster, Path(directory), arguments.port, arguments.shop_port, arguments.incident)
     except KeyboardInterrupt:
         pass
     except (ApiError, subprocess.CalledProcessError) as error:

@@ -1,4 +1,4 @@
-"""Fills the cluster, and then causes the incident."""
+"""Fills the cluster, and then causes an incident."""
 
 import time
 from collections.abc import Callable
@@ -72,7 +72,7 @@ def open_shop(operator: Api, client: Api, port: int) -> list[Application]:
     return applications
 
 
-def cause_incident(operator: Api, applications: list[Application]) -> None:
+def release_bad_beta(operator: Api, applications: list[Application]) -> None:
     """Restarts a few instances, and then releases a wrong database port to one zone of `inventory`."""
     first = {(one.service.namespace, one.service.name): one for one in reversed(applications)}
     restarted = [one for one in first.values() if one.service.check == "HTTP" and one.service != SERVICES[0]]
@@ -86,3 +86,24 @@ def cause_incident(operator: Api, applications: list[Application]) -> None:
     zone_b = [ip for ip, cluster in SERVICES[0].instances() if cluster == "zone-b"]
     publish(operator, "prod", "inventory.yaml", INVENTORY.replace("orders-db:5432", WRONG_PORT), beta=",".join(zone_b))
     wait_for_unhealthy(operator, SERVICES[0], len(zone_b))
+
+
+def lose_zone(operator: Api, applications: list[Application]) -> None:
+    """Takes all of zone-b down, just after a publish that has nothing to do with it."""
+
+    def wait_for_healthy(count: int) -> None:
+        def matches() -> bool:
+            services = operator.call("GET", "/v3/admin/muster/services")["services"]
+            return bool(sum(service["healthy"] - service.get("pending", 0) for service in services) == count)
+
+        wait_for(f"{count} healthy instances", matches)
+
+    wait_for_healthy(len(applications))
+    publish(operator, "prod", "logging.properties", "logging.level.root=WARN\nlogging.level.shop=DEBUG\n")
+    zone_b = [one for one in applications if one.identity["clusterName"] == "zone-b"]
+    for application in zone_b:
+        application.go_down()
+    wait_for_healthy(len(applications) - len(zone_b))
+
+
+INCIDENTS = {"beta": release_bad_beta, "zone": lose_zone}
