@@ -64,6 +64,8 @@ pub(super) enum Case {
     Providers,
     /// The same, registered by gRPC clients
     ProvidersSdk,
+    /// As providers, while five consoles show the overview
+    ProvidersOverview,
 }
 
 impl Case {
@@ -74,17 +76,25 @@ impl Case {
     pub(super) fn instances(self) -> usize {
         match self {
             Self::Small => 2_000,
-            Self::Providers | Self::ProvidersSdk => 100_000,
+            _ if self.has_providers() => 100_000,
             _ => 10_000,
         }
     }
 
     pub(super) fn interfaces(self) -> usize {
-        if matches!(self, Self::Providers | Self::ProvidersSdk) { 40 } else { 1 }
+        if self.has_providers() { 40 } else { 1 }
+    }
+
+    fn has_providers(self) -> bool {
+        matches!(self, Self::Providers | Self::ProvidersSdk | Self::ProvidersOverview)
+    }
+
+    pub(super) fn consoles(self) -> usize {
+        if self == Self::ProvidersOverview { 5 } else { 0 }
     }
 
     pub(super) fn has_one_node(self) -> bool {
-        matches!(self, Self::Node | Self::Providers | Self::ProvidersSdk)
+        self == Self::Node || self.has_providers()
     }
 
     pub(super) fn has_sdk_clients(self) -> bool {

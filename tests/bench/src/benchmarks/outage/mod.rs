@@ -1,6 +1,7 @@
 //! Half of all instances stop answering. The time runs until the lists are right.
 
 mod case;
+mod consoles;
 mod layout;
 mod lists;
 mod providers;

@@ -1,6 +1,7 @@
 //! One outage at servers that already have their instances.
 
 use super::case::Case;
+use super::consoles::Consoles;
 use super::layout::{Fate, Layout};
 use super::lists::{Anomalies, Expected, until_right};
 use super::target::{PORT, Target};
@@ -58,6 +59,7 @@ impl Trial<'_> {
         let first_term = if servers.len() > 1 { Some(term(&watched).await?) } else { None };
         let visitors =
             Visitors::start(watched.iter().filter(|server| server.name != CONSUL).map(|server| server.grpc));
+        let consoles = Consoles::open(watched[0].http, self.case.consoles());
         let anomalies = self.faults(&watched, lost).await?;
         let visits = visitors.finish().await;
 
@@ -69,6 +71,9 @@ impl Trial<'_> {
         }
         if let Some(slowest) = visits.iter().map(|visit| visit.until_registered).max() {
             self.add("slowest new client, without its publish", slowest.as_secs_f64() * 1e3, "ms");
+        }
+        if let Some(slowest) = consoles.close().await? {
+            self.add("slowest request of an overview", slowest.as_secs_f64() * 1e3, "ms");
         }
         if let Some(first_term) = first_term {
             self.add("leader elections", term(&watched).await? - first_term, "times");
