@@ -123,6 +123,7 @@ test('an instance that expires is reported, although the rest is healthy', async
   await expect(lost).toBeVisible({ timeout: 60_000 });
   await screenshot(page, 'lost-instances');
   await expect(page.getByRole('heading', { level: 1 })).not.toContainText('healthy');
+  await expect(row(page, 'cart')).toContainText('Heartbeats stopped');
   await lost.click();
   await expect(row(page, 'cart')).toContainText(/Degraded.*1 lost.*1 \/ 2/);
   await page.locator('[data-row]').click();

@@ -23,6 +23,7 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   const isAddress = /^[\d[][\d.:a-f[\]]*$/i.test(text) || text.includes('::');
   const services = useApi('/v3/admin/muster/services', {}, { enabled: readsServices });
   const atAddress = useApi('/v3/admin/muster/services', { address: text }, { enabled: readsServices && isAddress });
+  const anywhere = useApi('/v3/admin/muster/services', { search: text }, { enabled: readsServices && !!text });
   const ip = text.replace(/^\[(.*)\].*|^([^:]*):\d*$/, '$1$2');
   const host = useApi(
     '/v3/admin/muster/address',
@@ -39,6 +40,8 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
         matches(s.serviceName, s.namespaceId, nameOf(s.namespaceId), s.groupName),
       )
     : [];
+  const found = anywhere.data?.services ?? [];
+  const hasMatchingInstances = found.some((service) => !matches(service.serviceName, service.groupName));
   const items: PickerItem[] = [
     ...PAGES.filter(({ title, path }) => matches(title, path)).map(({ path, title, icon }) => ({
       href: href(path),
@@ -54,6 +57,9 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
       detail: dotted(nameOf(service.namespaceId), service.groupName),
       icon: Boxes,
     })),
+    ...(hasMatchingInstances
+      ? [{ href: href('services', { q: text }), label: text, detail: t.matchingServices(found.length), icon: Boxes }]
+      : []),
     ...(configs.data?.items ?? []).map((config) => ({
       href: configHref(configOf(config)),
       label: config.dataId,
@@ -69,7 +75,7 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   ];
   const totals = [named.length, atAddress.data?.services.length, configs.data?.total, clients.data?.clients.length];
   const isLoading =
-    text !== filter.trim() || [services, atAddress, host, configs, clients].some((query) => query.isLoading);
+    text !== filter.trim() || [services, atAddress, anywhere, host, configs, clients].some((query) => query.isLoading);
   return (
     <Picker
       label={t.searchAll}

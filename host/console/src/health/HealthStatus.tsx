@@ -4,13 +4,15 @@ import type { Schemas } from '../api/client';
 import { UNKNOWN } from '../lib/format';
 import { Status } from '../ui/Status';
 import type { Tone } from '../ui/tone';
+import type { ServiceState } from './services';
 import { health, pushStates } from './text';
 
-type ServiceState = Schemas['ServiceSummary']['status'];
+const CONCERN_TONES = { unchecked: 'warning', flapping: 'warning', warning: 'warning' } as const;
 
 export const SERVICE_TONES: Record<ServiceState, Tone> = {
   down: 'bad',
-  degraded: 'bad',
+  degraded: 'warning',
+  ...CONCERN_TONES,
   empty: 'muted',
   healthy: 'good',
 };
@@ -24,13 +26,20 @@ export function ServiceStatus({ status }: { status: ServiceState }): JSX.Element
   return <Status tone={SERVICE_TONES[status]}>{health[status]}</Status>;
 }
 
-type Checked = Pick<Schemas['ServiceInstance'], 'healthy' | 'checkState' | 'unverified'>;
+type Checked = Pick<Schemas['ServiceInstance'], 'healthy' | 'checkState' | 'unverified' | 'concerns'>;
 
-export const INSTANCE_TONES = { unhealthy: 'bad', unverified: 'warning', pending: 'accent', healthy: 'good' } as const;
+export const INSTANCE_TONES = {
+  unhealthy: 'bad',
+  unverified: 'warning',
+  ...CONCERN_TONES,
+  pending: 'accent',
+  healthy: 'good',
+} as const;
 
-export function instanceState({ healthy, checkState, unverified }: Checked): keyof typeof INSTANCE_TONES {
+export function instanceState({ healthy, checkState, unverified, concerns }: Checked): keyof typeof INSTANCE_TONES {
   if (!healthy) return 'unhealthy';
   if (unverified) return 'unverified';
+  if (concerns?.[0]) return concerns[0].kind;
   return checkState === 'pending' ? 'pending' : 'healthy';
 }
 

@@ -26,6 +26,22 @@ export const problems = {
     (name: string) => `New instances of ${name} get calls without a verdict of their check`,
     (name) => `${name} 的新实例没有检查结论，但已在接收调用`,
   ),
+  unchecked: tr(
+    (name: string) => `The check of ${name} gives no results, so a failure would go unnoticed`,
+    (name) => `${name} 的检查没有结果，故障将无法被发现`,
+  ),
+  flapping: tr(
+    (name: string) => `${name} is flapping`,
+    (name) => `${name} 的健康状态反复抖动`,
+  ),
+  warning: tr(
+    (name: string) => `${name} passes its check with a warning`,
+    (name) => `${name} 通过了检查，但有警告`,
+  ),
+  protected: tr(
+    (name: string) => `${name} has reached its protection threshold, so clients get its failing instances`,
+    (name) => `${name} 已触发保护阈值，客户端仍会拿到不健康的实例`,
+  ),
   spared: tr(
     (name: string) => `No instance of ${name} passes its bound check`,
     (name) => `${name} 没有实例通过绑定的检查`,
@@ -146,8 +162,8 @@ export const namedProblems = {
     (n) => `${n} 忽略了多个用户组共用的名称`,
   ),
   'member-list-differs': sentence(
-    (n) => `${n} has a different member list`,
-    (n) => `${n} 的节点列表与其他节点不一致`,
+    (n) => `${n} does not list all members`,
+    (n) => `${n} 的节点列表不完整`,
   ),
   'member-unreachable': sentence(
     (n) => `${n} does not reach all members`,

@@ -1,9 +1,11 @@
 import type { Schemas } from '../api/client';
-import { time } from '../lib/format';
+import { dotted, time } from '../lib/format';
 import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
 import { href } from '../lib/router';
 import type { Tone } from '../ui/tone';
 import { namedProblems, problems } from './problemText';
+import { concernText, failureText } from './services';
+import { health } from './text';
 
 export interface Described {
   title: string;
@@ -11,6 +13,12 @@ export interface Described {
   href: string;
   /** The node's own words: the cause and the fix. */
   detail?: string | null;
+}
+
+function serviceDetail(code: string, { concerns, cause }: Schemas['ServiceSummary']): string | undefined {
+  const concern = concerns?.find(({ kind }) => code === `service-${kind}`);
+  if (concern) return dotted(health.instanceCount(concern.instances), concernText(concern));
+  return cause ? failureText(cause) : undefined;
 }
 
 export function describeProblem(problem: Schemas['Problem']): Described {
@@ -24,13 +32,21 @@ export function describeProblem(problem: Schemas['Problem']): Described {
       'service-empty': problems.empty(serviceName, subscribers),
       'service-no-primary': problems.noPrimary(serviceName),
       'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),
-      'service-protected': failing,
+      'service-protected': problems.protected(serviceName),
       'service-spared': problems.spared(serviceName),
       'service-unverified': problems.unverified(serviceName),
+      'service-unchecked': problems.unchecked(serviceName),
+      'service-flapping': problems.flapping(serviceName),
+      'service-warning': problems.warning(serviceName),
       'batches-skipped': problems.batchesSkipped(serviceName),
       'service-degraded': failing,
     };
-    return { title: titles[problem.code], tone, href: serviceHref(serviceOf(problem.service)) };
+    return {
+      title: titles[problem.code],
+      tone,
+      href: serviceHref(serviceOf(problem.service)),
+      detail: serviceDetail(problem.code, problem.service),
+    };
   }
   if ('quorum' in problem) return { title: problems.noQuorum(since), tone, href: href('members') };
   if ('dataId' in problem) {

@@ -1,4 +1,4 @@
-import { plural, tr } from '../lib/i18n';
+import { counted, plural, tr } from '../lib/i18n';
 
 export const health = {
   spared: tr(
@@ -15,7 +15,30 @@ export const health = {
     (count) => `${count} 个实例待检查`,
   ),
   disabled: tr('Disabled', '已下线'),
-  degraded: tr('Degraded', '异常'),
+  degraded: tr('Degraded', '部分不健康'),
+  unchecked: tr('No results', '检查无结果'),
+  flapping: tr('Flapping', '反复抖动'),
+  warning: tr('Warning', '有警告'),
+  cause: tr('Cause', '原因'),
+  lostCount: counted('lost', '已丢失'),
+  unverifiedCount: counted('unverified', '未验证'),
+  instanceCount: tr(
+    (count: number) => plural(count, 'instance'),
+    (count) => `${count} 个实例`,
+  ),
+  failedTimes: tr(
+    (count: number, since: string) => `Failed ${plural(count, 'time')} since ${since}`,
+    (count, since) => `自 ${since} 起失败 ${count} 次`,
+  ),
+  primaries: tr(
+    (count: number) => (count ? `${count} primaries` : 'No confirmed primary'),
+    (count) => (count ? `${count} 个主实例` : '没有已确认的主实例'),
+  ),
+  skipsBatches: tr('The check skips batches', '检查跳过了批量注册的实例'),
+  more: tr(
+    (count: number) => `And ${count} more`,
+    (count) => `另有 ${count} 个`,
+  ),
   down: tr('Down', '不可用'),
   empty: tr('No instances', '无实例'),
   brieflyUnhealthy: tr('Briefly unhealthy', '短暂不健康'),

@@ -10,6 +10,10 @@ export function serviceHref({ namespace, group, name }: Named, params: Params = 
   return href('services/detail', { ns: namespace, group, name, ...params });
 }
 
+export function attentionHref(namespace?: string): string {
+  return href('services', { ns: namespace, status: 'problems' });
+}
+
 export function bindingsHref(namespace?: string): string {
   return href('services/bindings', { ns: namespace });
 }

@@ -1,9 +1,10 @@
 import { CircleCheck } from 'lucide-preact';
 import type { JSX } from 'preact';
+import type { Schemas } from '../../api/client';
 import { useApi } from '../../api/query';
-import { ServiceStatus } from '../../health/HealthStatus';
 import { Strip } from '../../health/Strip';
-import { health } from '../../health/text';
+import { failureText } from '../../health/services';
+import { causes, health } from '../../health/text';
 import { ago, time } from '../../lib/format';
 import { serviceHref, serviceOf } from '../../lib/links';
 import { href, useNamespace } from '../../lib/router';
@@ -11,11 +12,20 @@ import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { NamespaceName } from '../../ui/Namespace';
+import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
 import { common } from '../../ui/text';
 import { t } from './text';
 
-const STATUS = { healthy: 'healthy', degraded: 'degraded', unhealthy: 'down', unknown: 'empty' } as const;
+/** Describes the last change of an instance. The service's own state also improves when a failed instance expires. */
+function LastChange({ transitions }: { transitions: Schemas['HealthTransition'][] }): JSX.Element | null {
+  const last = transitions.find(({ ip, cause }) => ip || cause === 'request');
+  if (!last) return null;
+  const { state, cause, code, message } = last;
+  if (cause === 'request') return <Status tone="muted">{causes.request}</Status>;
+  if (state === 'healthy') return <Status tone="good">{t.recovered}</Status>;
+  return <Status tone="bad">{failureText({ kind: cause, code, message })}</Status>;
+}
 
 export function ChangedServices({ total }: { total: number }): JSX.Element {
   const ns = useNamespace();
@@ -49,18 +59,11 @@ export function ChangedServices({ total }: { total: number }): JSX.Element {
                 ),
               },
               {
-                id: 'status',
-                title: t.status,
-                width: 116,
+                id: 'change',
+                title: t.lastChange,
+                width: 190,
                 phone: 'right',
-                cell: (item) => <ServiceStatus status={STATUS[item.strip.state]} />,
-              },
-              {
-                id: 'healthy',
-                title: t.healthy,
-                width: 76,
-                numeric: true,
-                cell: (item) => `${item.healthy} / ${item.total}`,
+                cell: LastChange,
               },
               {
                 id: 'strip',
@@ -71,8 +74,8 @@ export function ChangedServices({ total }: { total: number }): JSX.Element {
               },
               {
                 id: 'changed',
-                title: t.lastChange,
-                width: 108,
+                title: t.when,
+                width: 96,
                 numeric: true,
                 cell: ({ transitions: [last] }) => <span class="muted">{last && ago(last.at, window.now)}</span>,
               },

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { useApi } from '../../api/query';
-import { eventTitle, type NodeEvent } from '../../health/events';
+import { type Change, changeTitle } from '../../health/changes';
 import { clock, percent } from '../../lib/format';
 import { t } from './text';
 
@@ -11,10 +11,11 @@ const [LEFT, RIGHT, TOP, BOTTOM] = [26, 464, 22, 104];
 
 interface Props {
   incident: Schemas['Incident'];
-  change: NodeEvent | undefined;
+  began: number;
+  change: Change | undefined;
 }
 
-export function HealthChart({ incident, change }: Props): JSX.Element | null {
+export function HealthChart({ incident, began, change }: Props): JSX.Element | null {
   const { namespaceId, groupName, serviceName, healthy, total, disabled } = incident.service;
   const history = useApi(
     '/v3/admin/muster/history/instances',
@@ -37,7 +38,6 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
   const y = (count: number): number => BOTTOM - (count / max) * (BOTTOM - TOP);
   const line = (part: typeof points): string =>
     part.map((p, index) => (index ? `H${x(p.at)}V${y(p.healthy)}` : `M${x(p.at)} ${y(p.healthy)}`)).join('');
-  const began = incident.since ?? now;
   const before = points.filter(({ at }) => at < began);
   const onset = before.slice(-1).map((point) => ({ ...point, at: began }));
   const ticks = [...new Set((max % 3 ? [0, 0.5, 1] : [0, 1 / 3, 2 / 3, 1]).map((share) => Math.round(share * max)))];
@@ -81,7 +81,7 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
               y={12}
               text-anchor={x(change.at) > 235 ? 'end' : 'start'}
             >
-              {eventTitle(change)}
+              {changeTitle(change)}
             </text>
           </g>
         )}

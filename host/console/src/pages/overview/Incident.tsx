@@ -1,89 +1,166 @@
-import { FileDiff } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
-import { changeBefore, eventHref, eventTitle, useRecentEvents } from '../../health/events';
-import { causes, health } from '../../health/text';
-import { duration } from '../../lib/format';
-import { serviceHref, serviceOf } from '../../lib/links';
-import { useNamespace } from '../../lib/router';
+import { ChangesBefore } from '../../health/ChangesBefore';
+import { failureText } from '../../health/services';
+import { health } from '../../health/text';
+import { addressHref, serviceHref, serviceOf } from '../../lib/links';
+import { href, useNamespace } from '../../lib/router';
 import { Button } from '../../ui/Button';
+import { NamespaceName } from '../../ui/Namespace';
+import { Status } from '../../ui/Status';
+import type { Tone } from '../../ui/tone';
 import { HealthChart } from './HealthChart';
 import { StopBeta } from './StopBeta';
 import { t } from './text';
 
-type Props = { incident: Schemas['Incident'] };
+type Grouped = Schemas['GroupedIncident'];
 
-/** The most common cause among the unhealthy instances. */
-function Cause({ incident }: Props): JSX.Element | null {
-  const groups = new Map<string, Props['incident']['instances']>();
-  for (const instance of incident.instances) {
-    const key = `${instance.cause?.kind} ${instance.cause?.code}`;
-    if (instance.cause) groups.set(key, [...(groups.get(key) ?? []), instance]);
-  }
-  const [largest = []] = [...groups.values()].sort((a, b) => b.length - a.length);
-  const [first] = largest;
-  if (!first?.cause) return null;
-  const { kind, message, code } = first.cause;
-  const cluster = largest.every(({ clusterName }) => clusterName === first.clusterName) ? first.clusterName : undefined;
-  const { total, disabled, healthy } = incident.service;
-  const { instances, instanceCount = 0 } = incident;
+const SHOWN_SERVICES = 7;
+const SHOWN_NAMES = 10;
+
+/** An incident of one service has that service's colour. One of several services is always red. */
+export function incidentTone({ servicesDown, serviceCount }: Grouped): Tone {
+  return servicesDown > 0 || serviceCount > 1 ? 'bad' : 'warning';
+}
+
+function Names({
+  names,
+  total,
+  link,
+}: {
+  names: string[];
+  total: number;
+  link: (name: string) => string;
+}): JSX.Element {
+  const shown = names.slice(0, SHOWN_NAMES);
   return (
     <>
-      <dt>{kind === 'check' ? t.failingCheck : t.cause}</dt>
-      <dd>
-        {kind === 'check' ? <code>{message || code}</code> : causes[kind]}{' '}
-        {t.onInstances(largest.length, largest.length === total - disabled - healthy, cluster)}
-        {instanceCount > instances.length && t.searchedInstances(instances.length, instanceCount)}
-      </dd>
+      {shown.map((name, index) => (
+        <span key={name}>
+          {index > 0 && t.comma}
+          <a href={link(name)}>{name}</a>
+        </span>
+      ))}
+      {total > shown.length && t.andMore(total - shown.length)}
     </>
   );
 }
 
-function Impact({ incident: { service, subscribers } }: Props): JSX.Element {
-  const link = serviceHref(serviceOf(service), { tab: 'subscribers' });
-  if (subscribers === 0) return <dd>{t.noSubscribers}</dd>;
-  if (service.spared) return <dd>{health.spared}</dd>;
+function Causes({ causes, instances }: Grouped): JSX.Element {
+  // Different checks have their own codes for the same failure.
+  const counts = new Map<string, number>();
+  for (const cause of causes) {
+    const text = failureText(cause);
+    counts.set(text, (counts.get(text) ?? 0) + cause.instances);
+  }
+  const others = causes.reduce((rest, cause) => rest - cause.instances, instances);
+  if (others > 0) counts.set(t.otherCauses, others);
+  return (
+    <ul class="lines">
+      {[...counts].map(([text, count]) => (
+        <li key={text}>
+          {text} <span class="muted">· {health.instanceCount(count)}</span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function Consumers({ applications, applicationCount, subscribers, atLeast }: Grouped['consumers']): JSX.Element {
+  if (subscribers === 0) return <dd>{atLeast ? t.unknownSubscribers : t.noSubscribers}</dd>;
+  if (applicationCount === 0) return <dd>{t.unnamedSubscribers(subscribers, atLeast)}</dd>;
   return (
     <dd>
-      {service.protected ? t.protectedImpact(subscribers, link) : t.reducedImpact(subscribers, link, service.healthy)}
+      {t.applications(applicationCount, atLeast)}
+      <Names names={applications} total={applicationCount} link={(q) => href('clients', { q })} />
     </dd>
   );
 }
 
-export function Incident({ incident }: Props): JSX.Element {
-  const service = serviceOf(incident.service);
-  const events = useRecentEvents(useNamespace()).data?.items;
-  const change = changeBefore(events, service, incident.since);
+function Impact({ incident, detail }: { incident: Grouped; detail?: Schemas['Incident'] }): JSX.Element {
+  const { serviceCount, servicesDown, services } = incident;
+  if (detail?.service.spared) return <dd>{health.spared}</dd>;
+  if (detail?.service.protected && detail.subscribers > 0) {
+    const link = serviceHref(serviceOf(detail.service), { tab: 'subscribers' });
+    return <dd>{t.protectedImpact(detail.subscribers, link)}</dd>;
+  }
   return (
-    <div class="card incident">
+    <dd class={servicesDown > 0 ? 'bad' : undefined}>
+      {serviceCount === 1 ? t.healthyLeft(services[0]?.healthy ?? 0) : t.servicesDown(servicesDown)}
+    </dd>
+  );
+}
+
+function AffectedServices({ incident, all }: { incident: Grouped; all: string }): JSX.Element {
+  const hidden = incident.serviceCount - SHOWN_SERVICES;
+  return (
+    <div class="affected">
+      <small class="muted">{t.worstFirst}</small>
+      <ul class="lines">
+        {incident.services.slice(0, SHOWN_SERVICES).map((service) => (
+          <li key={serviceHref(serviceOf(service))}>
+            <Status tone={service.healthy > 0 ? 'warning' : 'bad'}>
+              <a href={serviceHref(serviceOf(service))}>{service.serviceName}</a>{' '}
+              <small class="muted">
+                <NamespaceName id={service.namespaceId} />
+              </small>
+            </Status>
+            <small class="secondary">{t.downAndHealthy(service.down, service.healthy)}</small>
+          </li>
+        ))}
+      </ul>
+      {hidden > 0 && <a href={all}>{health.more(hidden)}</a>}
+    </div>
+  );
+}
+
+interface Props {
+  incident: Grouped;
+  /** Details of the worst service, which are shown if the incident is of that service alone. */
+  worst: Schemas['Incident'] | null;
+  isHeadline?: boolean;
+}
+
+export function Incident({ incident, worst, isHeadline }: Props): JSX.Element {
+  const { id, since, common, before, services, serviceCount } = incident;
+  const all = href('services', { ns: useNamespace(), incident: id });
+  const only = serviceCount === 1 && services[0] ? serviceHref(serviceOf(services[0])) : undefined;
+  const detail = worst && serviceHref(serviceOf(worst.service)) === only ? worst : undefined;
+  const beta = before.changes.find(({ kind }) => kind === 'beta-changed');
+  return (
+    <div class="incident">
       <div class="stack">
         <dl>
-          <Cause incident={incident} />
-          <dt>{t.impact}</dt>
-          <Impact incident={incident} />
-          {events && incident.since && (
+          <dt>{health.cause}</dt>
+          <dd>
+            <Causes {...incident} />
+          </dd>
+          {common.hostCount > 0 && (
             <>
-              <dt>{health.changedBefore}</dt>
+              <dt>{t.hosts}</dt>
               <dd>
-                {change ? <a href={eventHref(change)}>{eventTitle(change)}</a> : t.noChange}
-                {change && t.earlier(duration(incident.since - change.at), change.user)}
+                <Names names={common.hosts} total={common.hostCount} link={addressHref} />
               </dd>
             </>
           )}
+          <dt>{t.impact}</dt>
+          <Impact incident={incident} detail={detail} />
+          <dt>{t.consumers}</dt>
+          <Consumers {...incident.consumers} />
+          <dt>{health.changedBefore}</dt>
+          <dd>
+            <ChangesBefore {...before} />
+          </dd>
         </dl>
         <div class="row">
-          <Button variant="primary" href={serviceHref(service)}>
-            {t.openService}
+          <Button variant={isHeadline ? 'primary' : undefined} href={only ?? all}>
+            {only ? t.openService : t.openServices(serviceCount)}
           </Button>
-          {change && (
-            <Button icon={FileDiff} href={eventHref(change)}>
-              {t.viewChange}
-            </Button>
-          )}
-          {change && events && <StopBeta change={change} events={events} />}
+          {beta && <StopBeta change={beta} since={since} />}
         </div>
       </div>
-      <HealthChart incident={incident} change={change} />
+      {detail && <HealthChart incident={detail} began={since} change={before.changes[0]} />}
+      {!only && <AffectedServices incident={incident} all={all} />}
     </div>
   );
 }

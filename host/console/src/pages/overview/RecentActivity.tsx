@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
+import { useApi } from '../../api/query';
+import { usePermission } from '../../api/session';
 import { EventStep } from '../../health/EventStep';
-import { useRecentEvents } from '../../health/events';
 import { href, useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
@@ -9,15 +10,16 @@ import { t } from './text';
 
 export function RecentActivity(): JSX.Element {
   const ns = useNamespace();
+  const readsAudit = !usePermission('read', 'audit');
   return (
-    <Card title={t.recent} aside={<a href={href('activity', { ns })}>{t.allActivity}</a>}>
-      <Async query={useRecentEvents(ns)}>
+    <Card title={t.recent} aside={readsAudit && <a href={href('activity', { ns })}>{t.allActivity}</a>}>
+      <Async query={useApi('/v3/admin/muster/events/recent', { namespaceId: ns, limit: 8 })}>
         {({ items }) =>
           items.length === 0 ? (
             <p class="muted">{t.noActivity}</p>
           ) : (
             <Timeline>
-              {items.slice(0, 8).map((event) => (
+              {items.map((event) => (
                 <EventStep key={JSON.stringify(event)} event={event} />
               ))}
             </Timeline>

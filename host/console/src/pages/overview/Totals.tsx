@@ -2,9 +2,11 @@ import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { pageTitles } from '../../app/text';
 import { describeProblem } from '../../health/problems';
+import { health } from '../../health/text';
 import { number } from '../../lib/format';
 import { href, useNamespace } from '../../lib/router';
 import { Stat, Stats } from '../../ui/Stats';
+import type { Tone } from '../../ui/tone';
 import { t } from './text';
 
 function Sparkline({ values = [] }: { values?: number[] }): JSX.Element | null {
@@ -22,14 +24,14 @@ function Sparkline({ values = [] }: { values?: number[] }): JSX.Element | null {
 }
 
 export function Totals({
-  overview: { cluster, services, configs, problems },
+  overview: { cluster, services, configs, otherProblems },
 }: {
   overview: Schemas['Overview'];
 }): JSX.Element {
   const ns = useNamespace();
-  const stale = problems.find((problem) => problem.code === 'config-stale');
-  const servicesLink = (text: (count: number) => string, count: number, status: string): JSX.Element => (
-    <a href={href('services', { ns, status })} class={count && status !== 'disabled' ? 'bad' : undefined}>
+  const stale = otherProblems.find((problem) => problem.code === 'config-stale');
+  const servicesLink = (text: (count: number) => string, count: number, status: string, tone?: Tone): JSX.Element => (
+    <a href={href('services', { ns, status })} class={count ? tone : undefined}>
       {text(count)}
     </a>
   );
@@ -48,7 +50,8 @@ export function Totals({
       {services && (
         <>
           <Stat label={pageTitles.services} href={href('services', { ns })} value={number(services.total)}>
-            {servicesLink(t.degraded, services.degraded, 'degraded')} · {servicesLink(t.down, services.down, 'down')}
+            {servicesLink(t.troubled, services.troubled, 'problems', 'warning')} ·{' '}
+            {servicesLink(t.down, services.down, 'down', 'bad')}
           </Stat>
           <Stat
             label={t.instances}
@@ -56,7 +59,10 @@ export function Totals({
             value={number(services.instances)}
             suffix={!ns && <Sparkline values={cluster?.series.map((point) => point.instances)} />}
           >
-            {servicesLink(t.unhealthy, services.unhealthyInstances, '')} ·{' '}
+            {servicesLink(t.unhealthy, services.unhealthyInstances, 'problems', 'bad')} ·{' '}
+            {services.lostInstances > 0 && (
+              <>{servicesLink(health.lostCount, services.lostInstances, 'problems', 'bad')} · </>
+            )}
             {servicesLink(t.disabled, services.disabledInstances, 'disabled')}
           </Stat>
         </>

@@ -1,3 +1,4 @@
+import { number } from '../../lib/format';
 import { plural, tr } from '../../lib/i18n';
 
 export const t = {
@@ -12,54 +13,48 @@ export const t = {
     (services, members) =>
       `${[services && `${services} 个服务`, members && `${members} 个节点`].filter(Boolean).join('和 ')}全部正常`,
   ),
+  empty: tr('Ready for the first service or configuration', '已就绪，还没有服务和配置'),
+  noneKnown: tr('The members that answered report no problem', '已响应的节点没有报告问题'),
+  recentlyLost: tr(
+    (n: number) => `${plural(n, 'instance')} left without deregistering`,
+    (n) => `${n} 个实例未注销即丢失`,
+  ),
+  mayBeDeployment: tr('This may be a deployment, so it is not an incident yet', '可能是正在部署，暂不视为故障'),
   duration: tr(
-    (length: string, namespace?: string) => `For ${length}${namespace ? `, in namespace ${namespace}` : ''}.`,
-    (length, namespace) => `已持续 ${length}${namespace ? `，位于命名空间 ${namespace}` : ''}。`,
+    (length: string, isExact: boolean) => `For ${isExact ? '' : 'at least '}${length}`,
+    (length, isExact) => `已持续${isExact ? '' : '至少'} ${length}`,
+  ),
+  inNamespace: tr(
+    (name: string) => `Namespace ${name}`,
+    (name) => `命名空间 ${name}`,
   ),
   rest: tr(
-    (services: number, members: number) =>
-      `${plural(services, 'other service')}${members ? ` and all ${plural(members, 'member')}` : ''} ${services === 1 && !members ? 'has' : 'have'} no problem.`,
-    (services, members) => `其余 ${services} 个服务${members ? `和全部 ${members} 个节点` : ''}正常。`,
+    (well: number, total: number) =>
+      `${number(well)} of ${plural(total, 'service')} ${well === 1 ? 'has' : 'have'} no problem`,
+    (well, total) => `${total} 个服务中有 ${well} 个正常`,
   ),
   open: tr('Open', '查看'),
-  cause: tr('Cause', '原因'),
-  failingCheck: tr('Failing check', '检查失败'),
-  onInstances: tr(
-    (count: number, isAll: boolean, cluster?: string) => (
-      <>
-        on {isAll && count > 1 && 'all '}
-        <strong>{count}</strong> {count === 1 ? 'instance' : 'instances'}
-        {cluster && (
-          <>
-            {' '}
-            in cluster <code>{cluster}</code>
-          </>
-        )}
-      </>
-    ),
-    (count, isAll, cluster) => (
-      <>
-        （
-        {cluster && (
-          <>
-            集群 <code>{cluster}</code> 的
-          </>
-        )}
-        {isAll && count > 1 && '全部'} <strong>{count}</strong> 个实例）
-      </>
-    ),
+  otherIncidents: tr('Other incidents', '其他故障'),
+  otherCauses: tr('Other causes', '其他原因'),
+  hosts: tr('Hosts', '主机'),
+  comma: tr(', ', '、'),
+  andMore: tr(
+    (n: number) => ` and ${number(n)} more`,
+    (n) => `，另有 ${n} 个`,
   ),
-  searchedInstances: tr(
-    (count: number, total: number) => `, among the first ${count} of ${total} unhealthy ones`,
-    (count, total) => `，仅统计了 ${total} 个不健康实例中的前 ${count} 个`,
+  consumers: tr('Consumers', '调用方'),
+  applications: tr(
+    (n: number, atLeast: boolean) => `${atLeast ? 'At least ' : ''}${plural(n, 'application')}: `,
+    (n, atLeast) => `${atLeast ? '至少 ' : ''}${n} 个应用：`,
   ),
-  searchedServices: tr(
-    (count: number, total: number) =>
-      `There may be more: this covers the latest ${count} of ${total} changed services.`,
-    (count, total) => `可能还有更多：此处仅涵盖 ${total} 个有变化的服务中最近的 ${count} 个。`,
+  unnamedSubscribers: tr(
+    (n: number, atLeast: boolean) =>
+      `${atLeast ? 'At least ' : ''}${plural(n, 'subscription')} without an application name`,
+    (n, atLeast) => `${atLeast ? '至少 ' : ''}${n} 个订阅，未提供应用名`,
   ),
+  noSubscribers: tr('No client subscribes', '没有客户端订阅'),
+  unknownSubscribers: tr('Not known', '未知'),
   impact: tr('Impact', '影响'),
-  noSubscribers: tr('No client subscribes to it', '没有客户端订阅'),
   protectedImpact: tr(
     (count: number, href: string) => (
       <>
@@ -73,26 +68,28 @@ export const t = {
       </>
     ),
   ),
-  reducedImpact: tr(
-    (count: number, href: string, healthy: number) => (
-      <>
-        <a href={href}>{plural(count, 'subscriber')}</a> {count === 1 ? 'has' : 'have'}{' '}
-        {healthy ? plural(healthy, 'healthy instance') : 'no healthy instance'} left
-      </>
-    ),
-    (count, href, healthy) => (
-      <>
-        <a href={href}>{count} 个订阅者</a>还有 {healthy} 个健康实例可用
-      </>
-    ),
+  healthyLeft: tr(
+    (n: number) =>
+      n ? `The service has ${plural(n, 'healthy instance')} left` : 'The service has no healthy instance',
+    (n) => (n ? `该服务还有 ${n} 个健康实例` : '该服务没有健康实例'),
   ),
-  earlier: tr(
-    (length: string, user?: string) => `${user ? ` by ${user}` : ''}, ${length} earlier`,
-    (length, user) => `（${user ? `${user}，` : ''}故障前 ${length}）`,
+  servicesDown: tr(
+    (n: number) =>
+      n
+        ? `${plural(n, 'service has', 'services have')} no healthy instance`
+        : 'Every service still has a healthy instance',
+    (n) => (n ? `${n} 个服务没有健康实例` : '每个服务仍有健康实例'),
   ),
-  noChange: tr('No change is known in the ten minutes before', '此前十分钟内没有已知变更'),
+  worstFirst: tr('Affected services, worst first', '受影响的服务（按严重程度）'),
+  downAndHealthy: tr(
+    (down: number, healthy: number) => `${down} down, ${healthy} healthy`,
+    (down, healthy) => `${down} 个不可用，${healthy} 个健康`,
+  ),
   openService: tr('Open service', '查看服务'),
-  viewChange: tr('View the change', '查看变更'),
+  openServices: tr(
+    (n: number) => `Show the ${plural(n, 'service')}`,
+    (n) => `查看这 ${n} 个服务`,
+  ),
   stopBeta: tr('Stop the beta', '停止灰度'),
   stopBetaTitle: tr(
     (name: string) => `Stop the beta of ${name}?`,
@@ -115,9 +112,9 @@ export const t = {
     (address) => `Leader ${address}`,
   ),
   noLeader: tr('No leader', '没有 Leader'),
-  degraded: tr(
-    (n: number) => `${n} degraded`,
-    (n) => `${n} 个异常`,
+  troubled: tr(
+    (n: number) => `${n} with problems`,
+    (n) => `${n} 个有问题`,
   ),
   down: tr(
     (n: number) => `${n} down`,
@@ -141,7 +138,7 @@ export const t = {
   ),
   changedServices: tr('Services whose health changed', '健康状态有变化的服务'),
   allServices: tr(
-    (n: number) => `All ${plural(n, 'service')}`,
+    (n: number) => (n === 1 ? 'All services' : `All ${plural(n, 'service')}`),
     (n) => `全部 ${n} 个服务`,
   ),
   noHealthChange: tr('No service changed its health', '没有服务的健康状态发生变化'),
@@ -150,15 +147,31 @@ export const t = {
     (since) => `本节点自 ${since} 起开始记录。`,
   ),
   service: tr('Service', '服务'),
-  status: tr('Status', '状态'),
-  healthy: tr('Healthy', '健康实例'),
+  recovered: tr('Recovered', '已恢复'),
+  when: tr('When', '时间'),
   lastChange: tr('Last change', '最近变化'),
   recent: tr('Recent activity', '最近动态'),
   allActivity: tr('All activity', '全部记录'),
   noActivity: tr('Nothing has happened since this member started.', '本节点启动以来没有动态。'),
-  lost: tr(
-    (name: string, at: string, left: number) =>
-      `${name} lost instances that did not deregister, last at ${at}. ${left} enabled left.`,
-    (name, at, left) => `${name} 有实例未注销即丢失，最近一次在 ${at}，还剩 ${left} 个已上线的实例。`,
+};
+
+export const steps = {
+  connect: tr('Connect an application', '接入应用'),
+  connectText: tr(
+    'Point any Nacos client at this address. Its services appear here as soon as it registers.',
+    '将任意 Nacos 客户端指向此地址。注册之后，它的服务就会出现在这里。',
   ),
+  check: tr('Add a health check', '添加健康检查'),
+  checkText: tr(
+    'Bind a check to your applications, or create a service for a database or another server.',
+    '为应用绑定检查，或为数据库等服务器创建服务并检查。',
+  ),
+  bind: tr('Bind a check', '绑定检查'),
+  create: tr('Create a service', '创建服务'),
+  import: tr('Import from Nacos', '从 Nacos 导入'),
+  importText: tr(
+    'Upload a ZIP file that Nacos exported. The manual shows how to move a running cluster.',
+    '上传 Nacos 导出的 ZIP 文件。迁移运行中的集群请参阅手册。',
+  ),
+  upload: tr('Import configurations', '导入配置'),
 };

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { call } from '../../api/client';
 import { useNamespaceName } from '../../api/namespaces';
 import { SERVICE_TONES } from '../../health/HealthStatus';
+import { healthyShare, serviceState } from '../../health/services';
 import { health } from '../../health/text';
 import { dotted } from '../../lib/format';
 import { href, navigate } from '../../lib/router';
@@ -21,11 +22,16 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
   const [dialog, setDialog] = useState<'add' | 'delete'>();
   const close = (): void => setDialog(undefined);
   const missing = useWritePermission(id);
-  const enabled = service.total - service.disabled;
+  const [healthy, expected] = healthyShare(service);
+  const state = serviceState(service);
   const pending = service.pending ?? 0;
-  const tone = pending > 0 && service.status === 'healthy' ? 'accent' : SERVICE_TONES[service.status];
-  const counts = dotted(t.healthyOf(service.healthy - pending, enabled), pending > 0 && health.pendingCount(pending));
-  const badge = <Badge tone={tone}>{enabled ? counts : health.empty}</Badge>;
+  const tone = pending > 0 && state === 'healthy' ? 'accent' : SERVICE_TONES[state];
+  const counts = dotted(
+    t.healthyOf(healthy - pending, expected),
+    pending > 0 && health.pendingCount(pending),
+    ...(service.concerns ?? []).map(({ kind }) => health[kind]),
+  );
+  const badge = <Badge tone={tone}>{expected ? counts : health.empty}</Badge>;
   const checkers = service.checkers.join(', ');
   const subtitle = dotted(
     useNamespaceName()(id.namespaceId),

@@ -7,9 +7,11 @@ import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
+import { needsAttention, SERVICE_STATES, serviceState } from '../../health/services';
 import { health } from '../../health/text';
+import { useDebounced } from '../../lib/hooks';
 import { bindingsHref } from '../../lib/links';
-import { useNamespace, useParam } from '../../lib/router';
+import { hrefWith, useNamespace, useParam } from '../../lib/router';
 import { matcher } from '../../lib/search';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
@@ -18,23 +20,20 @@ import { CopyField } from '../../ui/Copy';
 import { Empty, NoMatch } from '../../ui/Empty';
 import { FilterInput } from '../../ui/FilterInput';
 import { Heading } from '../../ui/Heading';
-import { Unanswered } from '../../ui/Notice';
+import { Notice, Unanswered } from '../../ui/Notice';
 import { Segmented } from '../../ui/Segmented';
 import { common } from '../../ui/text';
 import { t as bindingText } from './bindings/text';
 import { CreateService } from './CreateService';
-import { ServiceTable, WORST_FIRST } from './ServiceTable';
+import { ServiceTable, serviceKey } from './ServiceTable';
 import { t } from './text';
 
 const VIEWS: { id: string; label: string; includes: (service: Schemas['ServiceSummary']) => boolean }[] = [
   { id: '', label: common.all, includes: () => true },
-  {
-    id: 'down',
-    label: health.down,
-    includes: ({ status, subscribers }) => status === 'down' || (status === 'empty' && subscribers > 0),
-  },
-  { id: 'degraded', label: health.degraded, includes: ({ status }) => status === 'degraded' },
-  { id: 'healthy', label: health.healthy, includes: ({ status }) => status === 'healthy' },
+  { id: 'problems', label: t.withProblems, includes: needsAttention },
+  { id: 'down', label: health.down, includes: (service) => serviceState(service) === 'down' },
+  { id: 'degraded', label: health.degraded, includes: (service) => serviceState(service) === 'degraded' },
+  { id: 'healthy', label: health.healthy, includes: (service) => serviceState(service) === 'healthy' },
   { id: 'disabled', label: t.withDisabled, includes: ({ disabled }) => disabled > 0 },
 ];
 
@@ -43,18 +42,34 @@ export function ServiceList(): JSX.Element {
   const query = useApi('/v3/admin/muster/services', { namespaceId }, { poll: 30_000 });
   const nameOf = useNamespaceName();
   const [filter] = useParam('q');
+  const [incident] = useParam('incident');
+  // Names are matched here, at once. Only the node knows the instances' clusters, hosts and metadata.
+  const search = useDebounced(filter.trim(), 200);
+  const searched = useApi(
+    '/v3/admin/muster/services',
+    { namespaceId, search },
+    { enabled: !!search, keepPrevious: true, poll: 30_000 },
+  );
   const [view, setView] = useParam('status');
   const [isCreating, setCreating] = useState(false);
   const missing = usePermission('write', 'services', namespaceId);
 
   const all = useMemo(
-    () => WORST_FIRST.flatMap((status) => query.data?.services.filter((service) => service.status === status) ?? []),
+    () =>
+      SERVICE_STATES.flatMap(
+        (state) => query.data?.services.filter((service) => serviceState(service) === state) ?? [],
+      ),
     [query.data],
   );
+  const affected = useMemo(() => all.filter(({ incidents }) => incidents?.includes(incident)), [all, incident]);
   const found = useMemo(() => {
     const matches = matcher(filter);
-    return all.filter((service) => matches(service.serviceName, service.groupName));
-  }, [all, filter]);
+    const byInstance = new Set(search ? searched.data?.services.map(serviceKey) : []);
+    const ofIncident = affected.length > 0 ? affected : all.filter(needsAttention);
+    return (incident ? ofIncident : all).filter(
+      (service) => matches(service.serviceName, service.groupName) || byInstance.has(serviceKey(service)),
+    );
+  }, [all, affected, incident, filter, search, searched.data]);
   const views = useMemo(() => VIEWS.map((view) => ({ ...view, rows: found.filter(view.includes) })), [found]);
   const empty = (
     <Empty
@@ -92,6 +107,11 @@ export function ServiceList(): JSX.Element {
         )}
       </Heading>
       <Unanswered members={query.data?.missingMembers} />
+      {incident && query.data && (
+        <Notice tone="accent" action={<a href={hrefWith({ incident: null })}>{t.allServices}</a>}>
+          {affected.length > 0 ? t.ofIncident : t.incidentChanged}
+        </Notice>
+      )}
       <div class="row">
         <FilterInput label={t.filter} />
         <Segmented
@@ -102,11 +122,11 @@ export function ServiceList(): JSX.Element {
         />
       </div>
       <Card flush>
-        <Async query={query}>
+        <Async query={search && query.data && (searched.isError || found.length === 0) ? searched : query}>
           {() => (
             <ServiceTable
               rows={views.find(({ id }) => id === view)?.rows ?? found}
-              empty={all.length > 0 ? <NoMatch clears={['q', 'status']} /> : empty}
+              empty={all.length > 0 ? <NoMatch clears={['q', 'status', 'incident']} /> : empty}
             />
           )}
         </Async>

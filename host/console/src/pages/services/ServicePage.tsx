@@ -15,6 +15,7 @@ import { HistoryTab } from './HistoryTab';
 import { InstancesTab } from './instances/InstancesTab';
 import { KEEP } from './MetadataField';
 import { ServiceHeading } from './ServiceHeading';
+import { ServiceNotices } from './ServiceNotices';
 import { SettingsTab } from './SettingsTab';
 import { SubscriberPanel } from './SubscriberPanel';
 import { SubscribersTab } from './SubscribersTab';
@@ -69,6 +70,7 @@ export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
               {detail.service.total === 0 && detail.metadata[KEEP] !== 'true' && (
                 <Notice tone="warning">{t.expires}</Notice>
               )}
+              {tab.id === 'instances' && <ServiceNotices service={detail.service} />}
               <tab.Content id={id} detail={detail} />
             </>
           )}

@@ -1,13 +1,21 @@
 import { Clock, Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
 import { useApi } from '../../api/query';
 import { pageTitles } from '../../app/text';
 import { ServiceStatus } from '../../health/HealthStatus';
 import { Strip } from '../../health/Strip';
+import {
+  healthyShare,
+  needsAttention,
+  SERVICE_STATES,
+  serviceCause,
+  serviceSince,
+  serviceState,
+} from '../../health/services';
 import { health } from '../../health/text';
-import { number, UNKNOWN } from '../../lib/format';
+import { number, time, UNKNOWN } from '../../lib/format';
 import { useDebounced } from '../../lib/hooks';
 import { serviceHref, serviceOf } from '../../lib/links';
 import { useNamespace } from '../../lib/router';
@@ -19,20 +27,24 @@ import { t } from './text';
 
 type Service = Schemas['ServiceSummary'];
 
-export const WORST_FIRST: Service['status'][] = ['down', 'degraded', 'healthy', 'empty'];
 /** Keeps the address of the request for strips within what proxies accept. */
 const MAX_QUERY_LENGTH = 7000;
 
-function historyKey({ namespaceId, groupName, serviceName }: ServiceId): string {
+export function serviceKey({ namespaceId, groupName, serviceName }: ServiceId): string {
   return `${namespaceId}@@${groupName}@@${serviceName}`;
 }
 
 function historyKeys(services: Service[]): string[] {
   let length = 0;
-  return services.map(historyKey).filter((key) => {
+  return services.map(serviceKey).filter((key) => {
     length += encodeURIComponent(key).length + '&service='.length;
     return length < MAX_QUERY_LENGTH;
   });
+}
+
+function sinceText(service: Service): string {
+  const since = serviceSince(service);
+  return since ? time(since) : '';
 }
 
 export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Element }): JSX.Element {
@@ -40,13 +52,14 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
   const service = historyKeys(useDebounced(visible, 80));
   const options = { enabled: service.length > 0, keepPrevious: true, poll: 60_000 };
   const history = useApi('/v3/admin/muster/history/services', { service, transitions: 5 }, options).data;
-  const strips = new Map(history?.items.map((item) => [historyKey(item), item]));
+  const strips = new Map(history?.items.map((item) => [serviceKey(item), item]));
   const isOneNamespace = useNamespace() !== undefined;
+  const hasProblems = useMemo(() => rows.some(needsAttention), [rows]);
   return (
     <Table
       label={pageTitles.services}
       rows={rows}
-      rowKey={historyKey}
+      rowKey={serviceKey}
       href={(row) => serviceHref(serviceOf(row))}
       onVisible={setVisible}
       empty={empty}
@@ -69,7 +82,7 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
         {
           id: 'group',
           title: common.group,
-          width: 150,
+          width: 136,
           sort: (row) => row.groupName,
           cell: (row) => <span class="secondary">{row.groupName}</span>,
         },
@@ -78,34 +91,53 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
           title: t.status,
           width: 132,
           phone: 'right',
-          sort: (row) => WORST_FIRST.indexOf(row.status),
+          sort: (row) => SERVICE_STATES.indexOf(serviceState(row)),
           cell: (row) => (
             <span class="row nowrap">
-              <ServiceStatus status={row.status} />
+              <ServiceStatus status={serviceState(row)} />
               {!!row.pending && <Clock class="accent" role="img" aria-label={health.pendingCount(row.pending)} />}
               {!!row.spared && <Shield class="warning" role="img" aria-label={health.spared} />}
               {row.protected && <Shield class="warning" role="img" aria-label={t.threshold} />}
             </span>
           ),
         },
+        hasProblems && {
+          id: 'cause',
+          title: health.cause,
+          phone: 'below',
+          sort: serviceCause,
+          cell: (row) => (
+            <span class="secondary" title={serviceCause(row)}>
+              <span class="phone-only inline">{serviceSince(row) && `${sinceText(row)} · `}</span>
+              {serviceCause(row)}
+            </span>
+          ),
+        },
+        hasProblems && {
+          id: 'since',
+          title: t.since,
+          width: 104,
+          sort: (row) => serviceSince(row) ?? 0,
+          cell: (row) => <span class="secondary">{sinceText(row)}</span>,
+        },
         {
           id: 'healthy',
           title: t.healthy,
-          width: 92,
+          width: 80,
           numeric: true,
           phone: 'below-right',
           sort: (row) => row.total,
-          cell: (row) => `${row.healthy} / ${row.total - row.disabled}`,
+          cell: (row) => healthyShare(row).join(' / '),
         },
         {
           id: 'subscribers',
           title: t.subscribers,
-          width: 108,
+          width: 100,
           numeric: true,
           sort: (row) => row.subscribers,
           cell: (row) => number(row.subscribers),
         },
-        {
+        !hasProblems && {
           id: 'check',
           title: t.check,
           width: 104,
@@ -114,10 +146,10 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
         {
           id: 'strip',
           title: health.last24Hours,
-          width: 312,
-          phone: 'below',
+          width: hasProblems ? 168 : 312,
+          phone: hasProblems ? undefined : 'below',
           cell: (row) => {
-            const item = strips.get(historyKey(row));
+            const item = strips.get(serviceKey(row));
             return <Strip strip={item?.strip} transitions={item?.transitions} window={history?.window} />;
           },
         },

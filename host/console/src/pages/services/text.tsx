@@ -5,7 +5,20 @@ export const t = {
     (services: number, instances: number) => `${plural(services, 'service')} with ${plural(instances, 'instance')}`,
     (services, instances) => `${services} 个服务，共 ${instances} 个实例`,
   ),
-  filter: tr('Filter by name or group', '按名称或分组筛选'),
+  filter: tr('Name, group, zone or host', '名称、分组、可用区或主机'),
+  withProblems: tr('With problems', '有问题'),
+  since: tr('Since', '开始于'),
+  ofIncident: tr('These are the services of one incident.', '以下是同一故障涉及的服务。'),
+  incidentChanged: tr(
+    'That incident has ended or changed. These are all services that have a problem now.',
+    '该故障已结束或发生了变化。以下是当前所有有问题的服务。',
+  ),
+  lost: tr(
+    (n: number) =>
+      `${plural(n, 'instance')} left without deregistering, and ${n === 1 ? 'has' : 'have'} not been replaced.`,
+    (n) => `${n} 个实例未注销即丢失，且尚未被替换。`,
+  ),
+  showChanges: tr('Show when', '查看时间'),
   service: tr('Service', '服务'),
   status: tr('Status', '状态'),
   healthy: tr('Healthy', '健康实例'),

@@ -1,23 +1,20 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
-import { EventStep } from '../../../health/EventStep';
-import { changeBefore, useRecentEvents } from '../../../health/events';
 import { INSTANCE_TONES, instanceState } from '../../../health/HealthStatus';
 import { causes, health } from '../../../health/text';
 import { address, preciseTime, shellQuote } from '../../../lib/format';
-import { serviceOf } from '../../../lib/links';
 import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
 import { CopyField } from '../../../ui/Copy';
 import { Menu } from '../../../ui/Menu';
 import { Panel, PanelSection } from '../../../ui/Panel';
 import { Badge, Tags } from '../../../ui/Status';
-import { Timeline } from '../../../ui/Timeline';
 import { common } from '../../../ui/text';
 import { useInstanceActions } from '../instances/useInstanceActions';
 import type { Instance, ServiceProps } from '../service';
 import { t as serviceText } from '../text';
+import { Incidents } from './Incidents';
 import { Overrides } from './Overrides';
 import { Reasons } from './Reasons';
 import { RecentChecks } from './RecentChecks';
@@ -41,11 +38,7 @@ export function WhyPanel({
   const name = address(ip, port);
   const target = { ...id, ip, port, clusterName };
   const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
-  const change = changeBefore(
-    useRecentEvents(id.namespaceId).data?.items,
-    serviceOf(id),
-    instance.cause?.since ?? null,
-  );
+  const isPending = instance.unverified || instance.checkState === 'pending';
   const actions = useInstanceActions({ id, detail });
   const items = actions.forOne(instance);
   const facts = query.data?.probe?.last?.facts ?? {};
@@ -81,7 +74,7 @@ export function WhyPanel({
     <Panel label={name} head={head} footer={footer} onClose={onClose}>
       <PanelSection>
         <div>
-          <h2 class="panel-title">{state === 'healthy' ? t.whyHealthy : healthy ? t.whyPending : t.whyUnhealthy}</h2>
+          <h2 class="panel-title">{healthy ? (isPending ? t.whyPending : t.whyHealthy) : t.whyUnhealthy}</h2>
           <p class="secondary">{summary(instance, query.data?.probe)}</p>
         </div>
       </PanelSection>
@@ -104,13 +97,7 @@ export function WhyPanel({
         {Object.keys(metadata).length > 0 ? <Tags values={metadata} /> : <span class="muted">{common.none}</span>}
       </PanelSection>
       <Overrides id={id} instance={instance} />
-      {change && (
-        <PanelSection title={health.changedBefore}>
-          <Timeline>
-            <EventStep event={change} />
-          </Timeline>
-        </PanelSection>
-      )}
+      {!healthy && <Incidents id={id} />}
       {actions.dialog}
     </Panel>
   );

@@ -1,0 +1,124 @@
+// Each test has its own cluster or node, because the overview describes everything on it.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Page } from '@playwright/test';
+import { runDemo } from './support/demo';
+import { expect, expectAccessible, row, screenshot, test } from './support/fixtures';
+import { startNode } from './support/node';
+
+test.use({ user: null });
+
+const stops: (() => unknown)[] = [];
+test.afterEach(() => Promise.all(stops.splice(0).map((stop) => stop())));
+
+/** Saves the view as it is and on a phone, which it must fit. */
+async function saveBothSizes(page: Page, name: string): Promise<void> {
+  await expect(page.locator('.skeleton')).toHaveCount(0);
+  await screenshot(page, name, { inManual: name === 'zone-outage' });
+  await page.setViewportSize({ width: 360, height: 740 });
+  await expect.poll(() => page.locator('.page').evaluate((view) => view.scrollWidth - view.clientWidth)).toBe(0);
+  await screenshot(page, `${name}-phone`);
+  await page.setViewportSize({ width: 1440, height: 900 });
+}
+
+test('the outage of a zone is one incident, for a user without the audit log', async ({ page }) => {
+  test.slow();
+  const { url, password, stop } = await runDemo('zone', 22_000);
+  stops.push(() => page.goto('about:blank').finally(stop));
+  const login = { form: { username: 'sam', password }, headers: { 'X-Muster-Console': '1' } };
+  await expect(await page.request.post(`${url}v3/auth/session`, login)).toBeOK();
+  await page.goto(url);
+  const headline = page.getByRole('heading', { level: 1 });
+  await expect(headline).toHaveText(/15 instances of 8 services are down since .*, all .*in zone-b/);
+  await expect(page.locator('.heading')).toContainText('2 of 10 services have no problem');
+  await expect(page.locator('.incident dd')).toContainText([
+    /Connection refused · 12 instances.*Connection lost · 3 instances/,
+    'Every service still has a healthy instance',
+    /4 applications: .*storefront/,
+    'logging.properties was published by dana',
+  ]);
+  await expect(page.locator('.stats')).toContainText(/8 with problems.*12 unhealthy · 3 lost/);
+  await expectAccessible(page);
+  await saveBothSizes(page, 'zone-outage');
+
+  await page.getByRole('link', { name: 'And 1 more' }).click();
+  await expect(page.getByText('These are the services of one incident.')).toBeVisible();
+  await expect(page.locator('[data-row]')).toHaveCount(8);
+  await expect(row(page, 'checkout')).toContainText(/Degraded.*Connection lost · 2 lost.*\d\d:\d\d2 \/ 4/);
+  await saveBothSizes(page, 'zone-services');
+
+  await page.getByRole('link', { name: 'All services' }).click();
+  await page.getByRole('searchbox').fill('127.2.3.11');
+  await expect(page.locator('[data-row]')).toHaveText([/storefront/]);
+  await page.keyboard.press('Control+k');
+  await page.keyboard.type('zone-b');
+  await page.getByRole('option', { name: /zone-b.*8 matching services/ }).click();
+  await expect(page.locator('[data-row]')).toHaveCount(8);
+
+  await page.getByRole('button', { name: 'English' }).click();
+  await expect(row(page, 'ledger')).toContainText(/部分不健康.*连接被拒绝/);
+  await saveBothSizes(page, 'zone-services-zh');
+  await page.goto(`${url}#/`);
+  await expect(headline).toHaveText(/8 个服务的 15 个实例自 .*起不可用，均位于 zone-b/);
+  await saveBothSizes(page, 'zone-outage-zh');
+});
+
+test('an empty node offers the next steps', async ({ page }) => {
+  const node = await startNode();
+  stops.push(() => page.goto('about:blank').finally(node.stop));
+  await page.goto(node.url);
+  const steps = page.locator('.next-steps h2');
+  await expect(steps).toHaveText(['Connect an application', 'Add a health check', 'Import from Nacos']);
+  await expect(page.getByRole('main')).not.toContainText('0 services');
+  await expectAccessible(page);
+  await saveBothSizes(page, 'empty-node');
+  await page.getByRole('button', { name: 'English' }).click();
+  await expect(steps).toHaveText(['接入应用', '添加健康检查', '从 Nacos 导入']);
+  await saveBothSizes(page, 'empty-node-zh');
+});
+
+test('blind checks, warnings and flapping are named although every instance is healthy', async ({ page }) => {
+  const statuses = [200, 503, 200, 503, 200, 503];
+  const server = createServer((_, response) => response.writeHead(statuses.shift() ?? 200).end());
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const intervals = ['min-interval', 'max-interval', 'first-delay', 'first-spread'].map(
+    (key) => `health.${key} = "500ms"`,
+  );
+  const node = await startNode([...intervals, 'health.rise = 1', 'health.fall = 1', 'health.timeout = "10s"']);
+  stops.push(
+    () => server.close(),
+    () => page.goto('about:blank').finally(node.stop),
+  );
+  const checks = {
+    cache: { type: 'SCRIPT', script: 'inconclusive("the login is refused")' },
+    gateway: { type: 'SCRIPT', script: 'warning("the certificate expires in 2 days")' },
+    search: { type: 'HTTP', path: '/' },
+  };
+  const naming = `${node.url}v3/admin/ns`;
+  for (const [serviceName, check] of Object.entries(checks)) {
+    const form = { serviceName, clusterName: 'DEFAULT', ephemeral: false };
+    const cluster = { ...form, checkPort: port, useInstancePort4Check: true, healthChecker: JSON.stringify(check) };
+    await expect(await page.request.post(`${naming}/service`, { form })).toBeOK();
+    await expect(await page.request.put(`${naming}/cluster`, { form: cluster })).toBeOK();
+    await expect(await page.request.post(`${naming}/instance`, { form: { ...form, ip: '127.0.0.1', port } })).toBeOK();
+  }
+  await page.goto(node.url);
+  const main = page.getByRole('main');
+  await expect(main).toContainText('The check of cache gives no results, so a failure', { timeout: 90_000 });
+  await expect(main).toContainText(/gateway passes its check with a warning.*expires in 2 days/);
+  await expect(main).toContainText(/search is flapping.*Failed 3 times since/);
+  await saveBothSizes(page, 'concerns');
+  await page.getByRole('link', { name: '3 with problems' }).click();
+  await expect(row(page, '1 / 1')).toHaveText([
+    /cache.*No results.*login is refused/,
+    /search.*Flapping/,
+    /gateway.*Warning/,
+  ]);
+  await saveBothSizes(page, 'concerns-services');
+  await row(page, 'cache').getByRole('link').click();
+  await expect(row(page, '127.0.0.1')).toContainText('No results');
+  await expect(main).toContainText('The login is refused');
+  await saveBothSizes(page, 'concerns-service');
+});
