@@ -1,1 +1,0 @@
-import{Tn as e,wn as n}from"./index-BZdFFafN.js";import{t}from"./Editor-BmwRmtfJ.js";function r({value:r,error:i,onInput:a}){let o=e(()=>{let e=Number(i?.match(/^line (\d+): /)?.[1]??1);return i?[{tone:`bad`,message:i.replace(/^line \d+: /,``),line:e}]:[]},[i]);return n(t,{layout:`edit`,type:`rhai`,value:r,problems:o,onChange:a})}export{r as ScriptEditor};
