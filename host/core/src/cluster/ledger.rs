@@ -75,7 +75,8 @@ impl VersionLedger {
         Self { longest_isolation, ..Self::default() }
     }
 
-    fn tombstone_ttl(&self) -> Millis {
+    /// Returns the time for which a tombstone is kept.
+    pub fn tombstone_ttl(&self) -> Millis {
         TOMBSTONE_TTL.max(self.longest_isolation)
     }
 
@@ -110,6 +111,13 @@ impl VersionLedger {
             Some(_) => self.tombstones.push_back((now, key.clone(), version)),
         }
         true
+    }
+
+    /// Removes an entry without leaving a tombstone.
+    pub fn forget(&mut self, key: &PublicationKey) {
+        if let Some(LedgerEntry { version, removed: None, .. }) = self.entries.remove(&key.into()) {
+            self.update_digest(key.hash(), version, false);
+        }
     }
 
     fn update_digest(&mut self, hash: u64, version: Version, add: bool) {

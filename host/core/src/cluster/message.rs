@@ -169,6 +169,9 @@ pub enum DistroMessage {
     Verify {
         /// Digests for the sender itself and for the writers that it cannot reach.
         writers: Vec<(NodeId, Digest)>,
+        /// See [`DistroMessage::running_time`].
+        #[serde(default)]
+        running_time: Option<Millis>,
     },
     /// Response to `Verify`: the digest for `writer` differs.
     Differ {
@@ -185,11 +188,17 @@ pub enum DistroMessage {
         buckets: Vec<u8>,
         /// All live publications in them.
         known: Vec<(PublicationKey, Version)>,
+        /// See [`DistroMessage::running_time`].
+        #[serde(default)]
+        running_time: Option<Millis>,
     },
     /// Requests records.
     Want {
         /// Their keys.
         keys: Vec<PublicationKey>,
+        /// See [`DistroMessage::running_time`].
+        #[serde(default)]
+        running_time: Option<Millis>,
     },
     /// Forwards heartbeats to the member that owns their clients.
     Renew {
@@ -233,6 +242,17 @@ impl DistroMessage {
     /// Returns a request for records and seeds.
     pub fn load(after: Option<PublicationKey>, seeds_after: Option<ServiceKey>, read_ahead: u8) -> Self {
         Self::Load { after, seeds_after, read_ahead, last_known: None }
+    }
+
+    /// Returns the sender's clock, which excludes its pauses. The messages of anti-entropy have it, so that
+    /// the receiver learns of its own absence before it responds with records. Older members omit it.
+    pub fn running_time(&self) -> Option<Millis> {
+        match self {
+            Self::Verify { running_time, .. }
+            | Self::Versions { running_time, .. }
+            | Self::Want { running_time, .. } => *running_time,
+            _ => None,
+        }
     }
 
     /// Returns a plain renewal.

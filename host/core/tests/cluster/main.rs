@@ -12,7 +12,7 @@ mod trio;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::{Accident, FaultPlan, InjectedBug, Invariant, World};
+use world::{Absence, Accident, FaultPlan, InjectedBug, Invariant, World};
 
 /// Returns the seeds to run. The variable `SEEDS` sets their number.
 #[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
@@ -32,11 +32,14 @@ const REGRESSION_SEEDS: [(&str, u64); 6] = [
 
 /// Runs every seed and reports the one that failed.
 fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
+    for_each_seed(name, |seed| World::new(seed, plan(seed)).run());
+}
+
+fn for_each_seed(name: &str, run: impl Fn(u64)) {
     let regressions =
         REGRESSION_SEEDS.iter().filter(|(plan_name, _)| *plan_name == name).map(|(_, seed)| *seed);
     for seed in regressions.chain(seeds()) {
-        let plan = plan(seed);
-        let outcome = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run()));
+        let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
         assert!(
             outcome.is_ok(),
             "seed {seed} of {name} failed; see above. Add to REGRESSION_SEEDS: (\"{name}\", {seed})"
@@ -179,6 +182,32 @@ fn deployments_keep_their_rules_under_every_fault() {
 #[test]
 fn deployments_keep_their_rules_while_members_restart() {
     run_seeds("deploying_with_restarts", deploying_with_restarts);
+}
+
+fn absent(seed: u64) -> FaultPlan {
+    FaultPlan { nodes: 3 + (seed / 6) as usize % 3, loss: 1, ..CALM }
+}
+
+#[test]
+fn members_that_were_away_for_long_revive_nothing() {
+    let kinds = [
+        Absence::Frozen,
+        Absence::FrozenBesideOlderRelease,
+        Absence::Suspended,
+        Absence::Partitioned,
+        Absence::FrozenThenPartitioned,
+        Absence::ClockStep,
+    ];
+    for_each_seed("absent", |seed| World::new(seed, absent(seed)).run_absence(kinds[seed as usize % 6]));
+}
+
+#[test]
+#[should_panic(expected = "AbsenceRevivesNothing is broken")]
+fn a_member_that_misses_its_absence_is_detected() {
+    for seed in 0..20 {
+        let plan = FaultPlan { injected_bug: Some(InjectedBug::MissesItsAbsence), ..absent(seed) };
+        World::new(seed, plan).run_absence(Absence::FrozenBesideOlderRelease);
+    }
 }
 
 fn assert_detects(invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan) {

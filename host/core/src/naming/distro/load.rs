@@ -5,7 +5,6 @@
 //! hold after it. It then reports when it last had all data, so the starting node can tell whether its own
 //! saved lists are newer.
 
-use super::record;
 use crate::cluster::fitness::Defect;
 use crate::cluster::message::{LoadPage, MAX_INSTANCES, MAX_RECORDS};
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
@@ -20,7 +19,7 @@ pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
 const MAX_RETRIES: u8 = 9;
 /// Number of pages that follow the requested one. A member that takes over the clients of this node is slow
 /// to respond, so the time of a load depends on its round trips.
-const READ_AHEAD: u8 = 7;
+pub(super) const READ_AHEAD: u8 = 7;
 /// A shorter interruption is no [`Gap`]. An election after the leader was killed takes less.
 const MIN_GAP: Millis = Millis::from_secs(2);
 
@@ -85,6 +84,12 @@ impl Naming {
         let began =
             distro.gap.filter(|gap| since <= gap.repaired_at).map_or(began, |gap| gap.began.min(began));
         distro.gap = Some(Gap { began, repaired_at: now + self.options.restart_hold });
+        if pause >= MIN_GAP {
+            distro.absence.record_pause(now);
+        }
+        if !matches!(distro.load, InitialLoad::NotStarted) {
+            self.reload_after_gap(now, began);
+        }
     }
 
     /// Records the time that this member has been without a quorum, unless it still waits for its first.
@@ -199,19 +204,19 @@ impl Naming {
         let mut last = None;
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
         let mut keys = keys.take_while(|_| seeds_after.is_none()).peekable();
-        while records.len() < MAX_RECORDS
-            && weight < MAX_INSTANCES
-            && let Some(key) = keys.next()
-        {
+        for key in keys.by_ref().take(MAX_RECORDS) {
             last = Some(key.clone());
-            if let Some(record) = record(now, (&distro.ledger, &distro.retained), &self.registry, key) {
+            if let Some(record) = self.record_to_send(now, key) {
                 weight += record.state.weight();
                 records.push(record);
+            }
+            if weight >= MAX_INSTANCES {
+                break;
             }
         }
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
-        let had_all = distro.load.is_done() && !awaits_providers;
+        let had_all = distro.load.is_done() && !awaits_providers && !distro.absence.is_reloading();
         let gap = distro.gap.filter(|gap| had_all && now <= gap.repaired_at);
         let behind = gap.map(|gap| distro.wall_time(now).since(gap.began));
         let complete = had_all && gap.is_none();

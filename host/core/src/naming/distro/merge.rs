@@ -25,6 +25,9 @@ impl Naming {
             return;
         }
         distro.clock.observe(now, version);
+        if state.removal_reason().is_none() {
+            distro.absence.confirm_received(now, &key);
+        }
         if let Some(known) = distro.ledger.get(&key)
             && known.version >= version
         {

@@ -10,6 +10,7 @@ mod inquiry;
 mod load;
 mod merge;
 mod ownership;
+mod reload;
 mod scan;
 mod verify;
 
@@ -27,6 +28,7 @@ use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
 use borrow::Borrowing;
 use load::{Gap, InitialLoad};
+use reload::Absence;
 use scan::Scans;
 use std::collections::BTreeMap;
 
@@ -59,6 +61,7 @@ pub(super) struct Distro {
     is_complete: bool,
     /// The latest period in which this member may have missed writes.
     gap: Option<Gap>,
+    absence: Absence,
     /// Writers that are not serving, and since when.
     absent: BTreeMap<NodeId, Millis>,
     sweep_at: Option<Millis>,
@@ -132,6 +135,7 @@ impl Distro {
             borrowing: Borrowing::default(),
             is_complete: false,
             gap: None,
+            absence: Absence::default(),
             absent: BTreeMap::new(),
             sweep_at: None,
             restart_grace_until: None,
@@ -152,6 +156,9 @@ impl Distro {
             None => self.clock.next(now, self.wall_time(now)),
         };
         self.clock.observe(now, version);
+        if origin == WriteOrigin::Client {
+            self.absence.confirm(&key);
+        }
         self.put_version(now, &key, version, (!is_live).then_some(origin.removal_reason()));
         for outbox in self.outboxes.values_mut() {
             outbox.add(key.clone());
@@ -172,6 +179,7 @@ impl Distro {
         self.retained.remove(key);
         if removed.is_some() {
             self.closed.remove(key);
+            self.absence.record_removal(key);
         }
     }
 
@@ -187,6 +195,7 @@ impl Distro {
             self.verify_at,
             self.sweep_at,
             self.load.deadline(),
+            self.absence.deadline(),
             self.borrowing.deadline(),
             self.scans.deadline(),
             self.ledger.next_purge(),
@@ -235,6 +244,9 @@ impl Naming {
         if self.distro.is_none() {
             return;
         }
+        if let Some(theirs) = message.running_time() {
+            self.compare_running_time(now, from, theirs);
+        }
         match message {
             DistroMessage::Sync { seq, records } => {
                 for record in records {
@@ -244,12 +256,12 @@ impl Naming {
             }
             DistroMessage::Findings { updates, relay } => self.receive_findings(now, updates, relay),
             DistroMessage::Ack { seq } => self.handle_ack(from, seq),
-            DistroMessage::Verify { writers } => self.handle_verify(from, &writers),
+            DistroMessage::Verify { writers, .. } => self.handle_verify(from, &writers),
             DistroMessage::Differ { writer, buckets } => self.handle_differ(now, from, writer, &buckets),
-            DistroMessage::Versions { writer, buckets, known } => {
+            DistroMessage::Versions { writer, buckets, known, .. } => {
                 self.handle_versions(now, from, writer, &buckets, known)
             }
-            DistroMessage::Want { keys } => self.handle_want(from, keys),
+            DistroMessage::Want { keys, .. } => self.handle_want(from, keys),
             DistroMessage::Renew { inquiry: Some(inquiry), .. } => self.handle_inquiry(now, from, &inquiry),
             DistroMessage::Renew { heartbeats, relay_to: Some(originator), .. } => {
                 self.send(originator, DistroMessage::renew(heartbeats))
@@ -262,7 +274,10 @@ impl Naming {
             DistroMessage::Page(LoadPage { last_known: Some(page), .. }) => {
                 self.receive_borrowed(now, from, *page)
             }
-            DistroMessage::Page(page) => self.receive_page(now, from, page),
+            DistroMessage::Page(page) => {
+                self.continue_reload(now, from, &page);
+                self.receive_page(now, from, page);
+            }
         }
     }
 
@@ -343,6 +358,8 @@ impl Naming {
         self.verify_due(now);
         self.sweep_due(now);
         self.load_due(now);
+        self.record_isolation(now);
+        self.reload_due(now);
         self.borrow_due(now);
     }
 
@@ -377,15 +394,12 @@ impl Naming {
     /// Sends queued records to every member without a sync in flight.
     pub(super) fn sync(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
-        let registry = &self.registry;
-        for (peer, outbox) in &mut distro.outboxes {
+        let mut outboxes = std::mem::take(&mut distro.outboxes);
+        for (peer, outbox) in &mut outboxes {
             let mut records = Vec::new();
             let mut weight = 0;
-            let ledger = &distro.ledger;
             let next = outbox.next_batch(now, |key| {
-                let Some(record) = record(now, (ledger, &distro.retained), registry, key) else {
-                    return true;
-                };
+                let Some(record) = self.record_to_send(now, key) else { return true };
                 weight += record.state.weight();
                 let fits = records.is_empty() || (records.len() < MAX_RECORDS && weight <= MAX_INSTANCES);
                 if fits {
@@ -398,22 +412,23 @@ impl Naming {
                 self.effects.push(Effect::Send { to: *peer, message });
             }
         }
+        if let Some(distro) = &mut self.distro {
+            distro.outboxes = outboxes;
+        }
     }
-}
 
-/// Returns the latest version of a publication, if it is still known.
-fn record(
-    now: Millis,
-    (ledger, retained): (&VersionLedger, &BTreeMap<PublicationKey, Millis>),
-    registry: &super::registry::Registry,
-    key: &PublicationKey,
-) -> Option<PublicationRecord> {
-    let entry = ledger.get(key)?;
-    let state = match entry.removed {
-        Some(reason) => PublicationState::Removed(reason),
-        None => PublicationState::Live(registry.find(&key.client, &key.service)?.instances.to_vec()),
-    };
-    let disconnected = entry.removed == Some(RemovalReason::Disconnected);
-    let retained_for = retained.get(key).map(|until| until.since(now));
-    Some(PublicationRecord { key: key.clone(), version: entry.version, state, disconnected, retained_for })
+    /// Returns the latest version of a publication, if it is still known and no [`reload`] withholds it.
+    fn record_to_send(&self, now: Millis, key: &PublicationKey) -> Option<PublicationRecord> {
+        let distro = self.distro.as_ref()?;
+        let entry = distro.ledger.get(key)?;
+        let state = match entry.removed {
+            Some(reason) => PublicationState::Removed(reason),
+            None if !self.is_confirmed(now, key) => return None,
+            None => PublicationState::Live(self.registry.find(&key.client, &key.service)?.instances.to_vec()),
+        };
+        let disconnected = entry.removed == Some(RemovalReason::Disconnected);
+        let retained_for = distro.retained.get(key).map(|until| until.since(now));
+        let version = entry.version;
+        Some(PublicationRecord { key: key.clone(), version, state, disconnected, retained_for })
+    }
 }

@@ -34,6 +34,8 @@ pub(super) enum ScanJob {
     ReviewConnections,
     /// Takes over and hands over the HTTP clients whose owner differs from that in the `previous` ring.
     Reassign { previous: Ring },
+    /// Forgets the publications that a reload has not confirmed.
+    Prune { awaits_clients: bool },
 }
 
 impl ScanJob {
@@ -52,6 +54,7 @@ impl ScanJob {
             Self::SuspectDuplicates => is_connection && !view.is_serving(node),
             Self::ReviewConnections => is_connection,
             Self::Reassign { .. } => !is_connection,
+            Self::Prune { .. } => true,
         }
     }
 
@@ -121,7 +124,10 @@ impl Naming {
         let Some(distro) = &mut self.distro else { return };
         match job {
             job if last.is_some() => distro.scans.0.push_front((job, last)),
-            ScanJob::ListVersions { peer, writer, by_bucket } => self.send_versions(peer, writer, by_bucket),
+            ScanJob::ListVersions { peer, writer, by_bucket } => {
+                self.send_versions(now, peer, writer, by_bucket);
+            }
+            ScanJob::Prune { awaits_clients } => self.finish_pruning(now, awaits_clients),
             // A load may have started another grace period meanwhile.
             ScanJob::RemoveRestarted { .. } => _ = distro.restart_grace_until.take_if(|until| *until <= now),
             _ => {}
@@ -157,6 +163,9 @@ impl Naming {
                 }
             }
             ScanJob::Reassign { previous } => self.reassign(now, previous, keys()),
+            ScanJob::Prune { awaits_clients } => {
+                keys().for_each(|key| *awaits_clients |= self.prune(now, key));
+            }
             ScanJob::SuspectExpired { .. } => keys().for_each(|key| self.suspect_expired(now, key)),
             ScanJob::SuspectDuplicates => {
                 let mut services: Vec<_> = keys().map(|key| &key.service).collect();

@@ -42,7 +42,7 @@ impl Naming {
         let is_idle = |peer: &NodeId| distro.outboxes.get(peer).is_some_and(Outbox::is_empty);
         let peers: Vec<NodeId> = distro.view.others.keys().copied().filter(is_idle).collect();
         for peer in peers {
-            self.send(peer, DistroMessage::Verify { writers: writers.clone() });
+            self.send(peer, DistroMessage::Verify { writers: writers.clone(), running_time: Some(now) });
         }
     }
 
@@ -75,6 +75,7 @@ impl Naming {
 
     pub(super) fn send_versions(
         &mut self,
+        now: Millis,
         to: NodeId,
         writer: NodeId,
         by_bucket: BTreeMap<u8, Vec<(PublicationKey, Version)>>,
@@ -85,13 +86,13 @@ impl Naming {
             if !known.is_empty() && known.len() + keys.len() > MAX_KEYS {
                 let buckets = std::mem::take(&mut buckets);
                 let known = std::mem::take(&mut known);
-                self.send(to, DistroMessage::Versions { writer, buckets, known });
+                self.send(to, DistroMessage::Versions { writer, buckets, known, running_time: Some(now) });
             }
             buckets.push(bucket);
             known.extend(keys);
         }
         if !buckets.is_empty() {
-            self.send(to, DistroMessage::Versions { writer, buckets, known });
+            self.send(to, DistroMessage::Versions { writer, buckets, known, running_time: Some(now) });
         }
     }
 
@@ -115,7 +116,7 @@ impl Naming {
             }
         }
         for keys in want.chunks(MAX_KEYS) {
-            self.send(from, DistroMessage::Want { keys: keys.to_vec() });
+            self.send(from, DistroMessage::Want { keys: keys.to_vec(), running_time: Some(now) });
         }
         let buckets = buckets.iter().copied().collect();
         let known = known.into_iter().map(|(key, _)| key).collect();

@@ -40,6 +40,7 @@ pub(crate) enum Invariant {
     DrainLeavesAWorkingInstance,
     RecoveryNeedsAPass,
     SteadyInstanceCausesNoWrites,
+    AbsenceRevivesNothing,
 }
 
 impl Invariant {
@@ -69,6 +70,7 @@ impl Invariant {
             | Self::PassBelongsToItsRegistration
             | Self::ProbeRevivesNoRetainedInstance
             | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
+            Self::AbsenceRevivesNothing => "operations/clustering.md: after a long absence",
             Self::RecoveryNeedsAPass => "operations/events.md: service.up",
         }
     }

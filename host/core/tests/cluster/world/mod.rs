@@ -1,5 +1,6 @@
 //! The simulated world: nodes, network, clients, check targets and invariants.
 
+mod absence;
 mod clients;
 mod fleet;
 mod fleet_invariants;
@@ -9,6 +10,7 @@ mod nodes;
 mod providers;
 mod targets;
 
+pub(crate) use absence::Absence;
 pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
 
@@ -116,6 +118,8 @@ pub(crate) enum InjectedBug {
     RecoversByHealth,
     /// A heartbeat is replicated like a registration.
     WritesEveryHeartbeat,
+    /// A node does not notice that it was frozen.
+    MissesItsAbsence,
 }
 
 enum Packet {
@@ -170,6 +174,10 @@ struct SimNode {
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
     events: (ServiceTracker, HealthHistory),
     skew: u64,
+    /// The time for which it was frozen, which its clock does not count.
+    paused: u64,
+    /// The lead of its date over its clock.
+    date_lead: u64,
     /// Start time, which identifies the incarnation.
     started: u64,
     ready: bool,
@@ -215,6 +223,7 @@ pub(crate) struct World {
     grpc: Vec<GrpcClient>,
     providers: Vec<providers::Provider>,
     fleet: fleet::Fleet,
+    absence: absence::AbsenceState,
     calls: u64,
     /// Number of addresses given to clients.
     deployments: u16,
@@ -255,6 +264,7 @@ impl World {
             grpc: Vec::new(),
             providers: Vec::new(),
             fleet: fleet::Fleet::default(),
+            absence: absence::AbsenceState::default(),
             calls: 0,
             deployments: 0,
             crashes: Vec::new(),

@@ -50,6 +50,7 @@ impl World {
         if self.is_cut(from, to) {
             return;
         }
+        let Some(packet) = self.pass_or_buffer(from, to, packet) else { return };
         let id = NodeId(from as u64 + 1);
         let Some(sim_node) = &mut self.nodes[to] else { return };
         match packet {

@@ -12,7 +12,7 @@ const UNKNOWN_MEMBER: NodeId = NodeId(99);
 impl World {
     /// Returns a node's clock, or the world's while the node is down.
     pub(super) fn time(&self, node: usize) -> Millis {
-        self.millis(self.nodes[node].as_ref().map_or(0, |node| node.skew))
+        self.nodes[node].as_ref().map_or(self.millis(0), |node| self.millis(node.skew) - Millis(node.paused))
     }
 
     pub(super) fn start(&mut self, node: usize) {
@@ -30,6 +30,8 @@ impl World {
             published: BTreeMap::new(),
             events: Default::default(),
             skew,
+            paused: 0,
+            date_lead: 0,
             started: self.now,
             ready: false,
             calls: BTreeSet::new(),
@@ -80,6 +82,7 @@ impl World {
     pub(super) fn step<T>(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis) -> T) -> Option<T> {
         let now = self.time(node);
         let sim_node = self.nodes[node].as_mut()?;
+        sim_node.naming.set_wall_time(now, now + Millis(sim_node.date_lead));
         let result = work(&mut sim_node.naming, now);
         let mut effects = sim_node.naming.take_effects(now);
         // A real node goes on with its start after the step.
@@ -96,6 +99,9 @@ impl World {
             self.inspect_effect(node, &effect);
         }
         self.execute_check_effect(node, &effect);
+        if let Effect::Publish(snapshot) = &effect {
+            self.assert_return_is_harmless(node, snapshot);
+        }
         if matches!(effect, Effect::Loaded) && !self.has_bug(InjectedBug::DropsLastKnown) {
             let last_known = std::mem::take(&mut self.last_known[node]);
             self.step(node, |naming, now| naming.restore_last_known(now, last_known));
@@ -173,7 +179,7 @@ impl World {
         let sim_node = self.nodes[node].as_ref()?;
         let due =
             sim_node.naming.next_deadline().into_iter().chain(sim_node.members.next_deadline()).min()?;
-        Some(due.0.saturating_sub(EPOCH + sim_node.skew))
+        Some(due.0.saturating_sub(EPOCH + sim_node.skew - sim_node.paused))
     }
 
     pub(super) fn tick(&mut self, node: usize) {
