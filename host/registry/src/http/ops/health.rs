@@ -1,10 +1,11 @@
 //! Manual health changes.
 
-use super::done;
+use super::{catch_up, done};
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
+use muster_core::naming::ServiceSnapshot;
 use muster_protocols::http::HttpResult;
 
 /// Sets the health of a persistent instance whose cluster is not checked (N151–N153).
@@ -16,17 +17,16 @@ pub(crate) async fn set(call: &Call<'_>) -> HttpResult {
     let (ip, port) = forms::address(call)?;
     let healthy = healthy(call)?;
     let cluster = forms::cluster(call);
-    let published = call.app.lists.current(&service)?;
-    let is_manual = published.is_some_and(|published| {
+    let is_manual = |snapshot: &ServiceSnapshot| {
         let rules = call.app.published().check_rules();
-        let snapshot = &published.snapshot;
         let check = match snapshot.find(ip, port, cluster) {
             Some(instance) => rules.select(&service, instance, snapshot.metadata.as_deref()),
             None => snapshot.check_of(&rules, cluster),
         };
         check.settings.checker.is_none()
-    });
-    if !is_manual {
+    };
+    catch_up::unless(call, &service, |found| found.is_some_and(is_manual)).await?;
+    if !call.app.lists.current(&service)?.is_some_and(|published| is_manual(&published.snapshot)) {
         let grouped = service.grouped();
         let text = format!("health check is still working, service: {grouped}, cluster: {cluster}");
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));

@@ -1,6 +1,7 @@
 //! Operations that all API versions share. The versions differ only in parameters and response formats.
 
 pub(crate) mod catalog;
+pub(crate) mod catch_up;
 pub(crate) mod check_options;
 pub(crate) mod checker;
 mod checker_policy;

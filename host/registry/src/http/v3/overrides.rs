@@ -2,7 +2,7 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ops::instance;
+use crate::http::ops::{catch_up, instance};
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, reply};
 use muster_api::naming::RemoveOverrides;
@@ -27,6 +27,7 @@ async fn remove(call: &Call<'_>) -> HttpResult {
         Some(names) => names.split(',').map(parse).collect::<Result<_, _>>()?,
         None => OverrideField::ALL.to_vec(),
     };
+    catch_up::with_instance(call, &service).await?;
     let id = instance::find(call, &service)?.metadata_id();
     call.app.naming.remove_overrides(service, id, fields).await?;
     Ok(reply::data_ok())

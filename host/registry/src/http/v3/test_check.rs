@@ -8,7 +8,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::forms;
 use crate::http::ops::checker::{self, CheckerError};
-use crate::http::ops::{instance, service};
+use crate::http::ops::{catch_up, instance, service};
 use crate::http::router::Table;
 use futures_util::future::{OptionFuture, join};
 use muster_api::views::{CheckFaultResult, CheckTest, CheckTestError, CheckTestResult, TestCheck};
@@ -28,6 +28,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
 
 async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let key = forms::service(call)?;
+    catch_up::with_instance(call, &key).await?;
     let snapshot = service::found(call.app, &key)?;
     let instance = instance::find(call, &key)?;
     let stored = snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(&*instance.cluster));
