@@ -92,6 +92,25 @@ tests:
               description: Replace it, and send SIGHUP to the node.
       - {eval_time: 3m, alertname: MusterCertificateExpires, exp_alerts: []}
 
+  # A key has 14 days and one minute left; then it is replaced. All members report it.
+  - interval: 15s
+    input_series:
+      - series: muster_api_key_expiry_timestamp_seconds{job="muster", instance="a"}
+        values: 1209660x10 7776000x10
+      - series: muster_api_key_expiry_timestamp_seconds{job="muster", instance="b"}
+        values: 1209660x10 7776000x10
+    alert_rule_test:
+      - {eval_time: 45s, alertname: MusterApiKeyExpires, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MusterApiKeyExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: muster}
+            exp_annotations:
+              summary: An API key expires within 14 days
+              runbook: operations/security.html#api-keys
+              description: Run `muster access key list`, replace the key, and remove the old one.
+      - {eval_time: 3m, alertname: MusterApiKeyExpires, exp_alerts: []}
+
   # The link stops after a minute, and returns three minutes later.
   - interval: 1m
     input_series:
@@ -158,3 +177,23 @@ tests:
             exp_annotations:
               summary: 12 services have no healthy instance; look for a shared dependency or a wrong check binding
               runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+  # A new machine has replaced a voter, which is removed after four minutes.
+  - interval: 15s
+    input_series:
+      - series: muster_members{job="muster", instance="a"}
+        values: 3x24
+      - series: muster_peers_connected{job="muster", instance="a"}
+        values: 2x24
+      - series: muster_raft_voters{job="muster", instance="a"}
+        values: 4x15 3x8
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MusterMemberAway, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterMemberAway
+        exp_alerts:
+          - exp_labels: {severity: warning, job: muster, instance: a}
+            exp_annotations:
+              summary: a is disconnected from at least one member
+              runbook: operations/clustering.html#what-happens-in-a-failure
+              description: Run `muster status`. A lost voter counts towards the quorum until you remove it, even if a new machine has replaced it.
+      - {eval_time: 5m, alertname: MusterMemberAway, exp_alerts: []}

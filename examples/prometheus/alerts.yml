@@ -53,6 +53,14 @@ groups:
           runbook: operations/security.html#tls
           description: Replace it, and send SIGHUP to the node.
 
+      - alert: MusterApiKeyExpires
+        expr: min without (instance) (muster_api_key_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: An API key expires within 14 days
+          runbook: operations/security.html#api-keys
+          description: Run `muster access key list`, replace the key, and remove the old one.
+
       - alert: MusterElections
         expr: increase(muster_raft_elections_total[10m]) > 5
         labels: {severity: warning}
@@ -70,12 +78,13 @@ groups:
           runbook: operations/troubleshooting.html#members-differ
 
       - alert: MusterMemberAway
-        expr: muster_members - 1 > muster_peers_connected
+        expr: muster_members - 1 > muster_peers_connected or muster_raft_voters - 1 > muster_peers_connected
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is disconnected from at least one member"
           runbook: operations/clustering.html#what-happens-in-a-failure
+          description: Run `muster status`. A lost voter counts towards the quorum until you remove it, even if a new machine has replaced it.
 
       - alert: MusterMembersDiffer
         expr: muster_member_differences{topic!~"settings|plugins|last-known|unknown"} > 0

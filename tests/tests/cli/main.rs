@@ -25,6 +25,7 @@ mod output;
 mod packaging;
 mod probe_run;
 mod relaxed_names;
+mod reminders;
 mod roles;
 mod rules;
 mod secrets;

@@ -28,6 +28,10 @@ metrics! { CURRENT:
         "Always 1; the labels identify the build";
     CERTIFICATE_EXPIRY = Gauge "muster_certificate_expiry_timestamp_seconds" ["port"]
         "When the certificate of the http or grpc port, or of a check (check:TYPE), expires, in Unix seconds";
+    KEY_EXPIRY = Gauge "muster_api_key_expiry_timestamp_seconds" []
+        "When the next API key expires, in Unix seconds; absent if none will";
+    LAST_BACKUP = Gauge "muster_last_backup_timestamp_seconds" []
+        "When this node last sent a complete backup, in Unix seconds; absent if it has not since its start";
     RELOAD_SUCCESSFUL = Gauge "muster_last_reload_successful" []
         "1 unless the latest reload of the settings and certificates (SIGHUP) failed";
     LOG_HELD = Counter "muster_log_held_lines_total" []
@@ -159,7 +163,7 @@ metrics! { CURRENT:
 
     // Members.
     MEMBERS = Gauge "muster_members" []
-        "Members in the member list, including this node";
+        "Members of the Raft group and those that the lookup names, including this node";
     MEMBER_DIFFERENCES = Gauge "muster_member_differences" ["topic"]
         "Members that have a lasting difference from the others or cannot be compared, as this node sees it; \
          see muster status";

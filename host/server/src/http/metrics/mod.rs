@@ -10,10 +10,12 @@ mod docs;
 mod nacos;
 mod text;
 
+use super::backup::BackupApi;
 use crate::log_dedup;
 use crate::status::{DurableStatus, StatusCollector};
 use crate::survey::agreement::AgreementMonitor;
 use http::StatusCode;
+use muster_access::AccessControl;
 use muster_api::members::DiskUsage;
 use muster_base::histogram::DurationHistogram;
 use muster_base::machine::{self, LoadSampler, ProcessStats};
@@ -60,6 +62,8 @@ const NACOS_PATH: &str = "/actuator/prometheus";
 
 /// The sources of the metrics.
 pub(crate) struct MetricsApi {
+    pub(crate) access: AccessControl,
+    pub(crate) backup: Arc<BackupApi>,
     pub(crate) registry: Arc<NamingApi>,
     pub(crate) collector: StatusCollector,
     pub(crate) agreement: Arc<AgreementMonitor>,
@@ -105,6 +109,8 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     for certificate in app.collector.certificates() {
         scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[&certificate.port], certificate.not_after / 1_000);
     }
+    scrape.add_if_known(&all::KEY_EXPIRY, app.access.key_expiries().first().map(|(date, _)| date.0 / 1_000));
+    scrape.add_if_known(&all::LAST_BACKUP, app.backup.last_completed.lock().map(|date| date.0 / 1_000));
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
     if let Some((counters, distro, facts, silence)) = &naming_counters {
         write_registry(&mut scrape, counters);
