@@ -3,10 +3,11 @@
 use crate::arguments::non_blank;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
-use crate::{Failure, exit, print_line, runtime};
+use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::namespaces::{
     CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, Namespace, UpdateNamespace,
 };
+use muster_api::naming::ListCheckBindings;
 use muster_command::namespaces::{describe_missing, select};
 use muster_core::ids::PUBLIC;
 
@@ -149,5 +150,12 @@ async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), Failure> {
     let request = DeleteNamespace { namespace_id: target.find().await?.id, force };
     target.server.call(&request).await?;
     print_line(&format!("Deleted namespace {}.", request.namespace_id));
+    // The caller may lack the permission to list them. The status names them too.
+    let bindings = target.server.call(&ListCheckBindings {}).await.map(|all| all.data).unwrap_or_default();
+    for binding in bindings {
+        if binding.check.is_some() && binding.scope.namespace == request.namespace_id {
+            warn(format!("a check stays bound to {}; remove it with `muster check unbind`", binding.scope));
+        }
+    }
     Ok(())
 }

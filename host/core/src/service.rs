@@ -38,6 +38,13 @@ pub struct ServiceMetadata {
     pub previous: BTreeMap<String, Option<ClusterSettings>>,
 }
 
+impl ServiceMetadata {
+    /// Returns whether the service stays when it has no instances.
+    pub fn is_kept(&self) -> bool {
+        self.metadata.get(KEY_KEEP) == Some("true")
+    }
+}
+
 /// A rule that filters instances by attributes of the subscriber.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]

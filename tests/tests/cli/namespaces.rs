@@ -15,7 +15,7 @@ fn namespaces_are_created_updated_and_deleted() {
     prints(&node, 1, "namespace create dev", "already exist");
     prints(&node, 2, "namespace update dev", "--name");
     exits(&node, 0, "namespace update Development --name Dev");
-    exits(&node, 0, "service create web -n dev");
+    exits(&node, 0, "service create web -n dev -m muster.keep=true");
     prints(&node, 0, "namespace list", "dev Dev 0 daily");
     exits(&node, 0, "namespace update dev --description=");
     let listed = &json(&node, "namespace list")[1];
@@ -29,6 +29,22 @@ fn namespaces_are_created_updated_and_deleted() {
         prints(&node, 1, &format!("namespace delete {argument}"), reason);
         prints(&node, 1, &format!("namespace update {argument} --name x"), reason);
     }
+}
+
+#[test]
+fn an_emptied_namespace_is_deleted_and_its_bindings_are_named() {
+    let node = unchecked(Config::new());
+    exits(&node, 0, "namespace create preview");
+    exits(&node, 0, "check bind TCP -n preview");
+    exits(&node, 0, "instance register web 127.0.0.5:80 -n preview");
+    prints(&node, 1, "namespace delete preview", "still has 1 service:");
+    exits(&node, 0, "instance deregister web 127.0.0.5:80 -n preview");
+    prints(&node, 0, "namespace delete preview", "a check stays bound to namespace=preview");
+    exits(&node, 0, "service delete web -n preview");
+    prints(&node, 0, "status", "check TCP to namespace=preview names a namespace that matches no");
+    prints(&node, 0, "status", "run `muster check unbind`");
+    exits(&node, 0, "check unbind -n preview");
+    assert!(!exits(&node, 0, "status").contains("preview"));
 }
 
 #[test]

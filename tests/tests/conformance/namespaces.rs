@@ -119,7 +119,7 @@ fn o013_o015_namespace_in_use_is_listed_and_needs_force_to_delete() {
     assert!(reason.is_some_and(|reason| reason.contains("force=true")), "{reason:?}");
     let reason = node().delete(format!("{V3}?namespaceId={id}")).failure(400, 23000, "illegal state");
     let reason = reason.as_str().expect("a text");
-    assert!(reason.contains("1 configurations") && reason.contains("force=true"), "{reason}");
+    assert!(reason.contains("1 configuration:") && reason.contains("force=true"), "{reason}");
     create(&id, "Team").is(200, "true");
     node().delete(format!("{V1}?namespaceId={id}&force=true")).is(200, "true");
     let used = node().get(format!("{V3}?namespaceId={id}")).data();

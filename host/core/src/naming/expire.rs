@@ -7,7 +7,6 @@ use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::persist::{Command, RowKey};
-use crate::service::KEY_KEEP;
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
 
@@ -248,8 +247,7 @@ impl Naming {
         batch.retain(|key| {
             self.registry.empty.get(key).is_some_and(|since| now.since(*since) >= expiry)
                 && !self.registry.last_known.seeds.contains_service(key)
-                && self.registry.metadata.get(key).and_then(|stored| stored.metadata.get(KEY_KEEP))
-                    != Some("true")
+                && !self.registry.metadata.get(key).is_some_and(|stored| stored.is_kept())
         });
         for service in batch {
             self.drop_service(&service);

@@ -97,6 +97,15 @@ impl PublishedServices {
         self.lock_index().keys().cloned().collect()
     }
 
+    /// Returns the number of services in a namespace, without the empty ones that only await their expiry.
+    pub fn count_lasting(&self, namespace: &str) -> usize {
+        let is_lasting = |service: &Arc<PublishedService>| {
+            let ServiceSnapshot { instances, metadata, .. } = &*service.snapshot;
+            !instances.is_empty() || metadata.as_ref().is_some_and(|stored| stored.is_kept())
+        };
+        self.index(namespace).all.iter().filter_map(|key| self.get(key)).filter(is_lasting).count()
+    }
+
     /// Returns the services that have changed since the last call, or `None` if any may have.
     pub(crate) fn take_unsaved(&self) -> Option<ServiceKeySet> {
         self.unsaved.lock().replace(ServiceKeySet::default())

@@ -21,6 +21,7 @@ mod reload;
 mod renewals;
 mod rollout_target;
 mod secret_files;
+mod service_inventory;
 mod setup;
 mod validators;
 

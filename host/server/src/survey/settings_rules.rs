@@ -26,7 +26,7 @@ impl RuleChecker {
     pub(crate) fn warnings(&self) -> Vec<CodedFinding> {
         let settings = self.settings.load_full();
         let mut warnings = Vec::new();
-        let mut scopes = settings.scopes.clone();
+        let mut filters = Vec::new();
         for (rule, position) in settings.config.approval.0.iter().zip(1..) {
             if !self.access.is_role_assigned(&rule.approvers) {
                 warnings.push(warning(
@@ -49,21 +49,30 @@ impl RuleChecker {
                     "see `muster plugin filters`; bind it again once all members are upgraded, or unbind it",
                 ));
             } else {
-                scopes.push(RuleScope { rule, target: ScopeTarget::Services, scope });
+                filters.push(RuleScope { rule, target: ScopeTarget::Services, scope });
             }
         }
         let checks = self.binder.naming.published().check_rules();
-        scopes.extend(checks.bindings().iter().filter_map(|binding| {
+        let checks = checks.bindings().iter().filter_map(|binding| {
             let kind = &binding.stored.check.as_ref()?.settings.checker.kind;
             let rule = format!("the binding of the check {kind} to {}", binding.stored.scope);
             Some(RuleScope { rule, target: ScopeTarget::Services, scope: binding.clusters.clone() })
-        }));
-        if !scopes.is_empty() {
+        });
+        let checks: Vec<_> = checks.collect();
+        let kinds = [
+            (&settings.scopes, ""),
+            (&filters, "; if it is no longer needed, run `muster plugin unbind`"),
+            (&checks, "; if it is no longer needed, run `muster check unbind`"),
+        ];
+        if kinds.iter().any(|(scopes, _)| !scopes.is_empty()) {
             let services = self.binder.naming.published().all();
             let services = services.iter().map(|service| service.snapshot.clone()).collect();
-            let unmatched = Inventory { services, ..self.configs.inventory() }.unmatched(&scopes);
-            let to_warning = |Unmatched { what, advice, .. }| warning("rule-unmatched", what, advice);
-            warnings.extend(unmatched.into_iter().map(to_warning));
+            let inventory = Inventory { services, ..self.configs.inventory() };
+            for (scopes, removal) in kinds {
+                for Unmatched { what, advice, .. } in inventory.unmatched(scopes) {
+                    warnings.push(warning("rule-unmatched", what, advice + removal));
+                }
+            }
         }
         warnings
     }

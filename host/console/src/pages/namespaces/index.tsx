@@ -26,8 +26,14 @@ import { text } from './text';
 
 type Row = Schemas['Namespace'] & { services: number | undefined };
 
+function useServices(): Schemas['ServiceSummary'][] | undefined {
+  return useApi('/v3/admin/muster/services', {}, { enabled: !usePermission('read', 'services') }).data?.services;
+}
+
 function DeleteDialog({ row, onClose }: { row: Row; onClose: () => void }): JSX.Element {
-  const { namespace: namespaceId, configCount, services = 0 } = row;
+  const { namespace: namespaceId, configCount } = row;
+  // Empty services expire. The node refuses if one is kept.
+  const services = useServices()?.filter((one) => one.namespaceId === namespaceId && one.total > 0).length ?? 0;
   const isEmpty = configCount + services === 0;
   const title = text.deleteTitle(useNamespaceName()(namespaceId));
   return (
@@ -45,8 +51,7 @@ function DeleteDialog({ row, onClose }: { row: Row; onClose: () => void }): JSX.
 }
 
 function useServiceCounts(): Map<string, number> | undefined {
-  const services = useApi('/v3/admin/muster/services', {}, { enabled: !usePermission('read', 'services') }).data
-    ?.services;
+  const services = useServices();
   return useMemo(() => {
     const counts = new Map<string, number>();
     for (const { namespaceId } of services ?? []) counts.set(namespaceId, (counts.get(namespaceId) ?? 0) + 1);

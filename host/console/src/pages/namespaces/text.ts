@@ -22,8 +22,8 @@ export const text = {
     (id) => `删除 ${id}`,
   ),
   deleteEffect: tr(
-    'It has no configurations and no services. Permissions that name it remain.',
-    '其中没有配置和服务。引用它的权限将保留。',
+    'It has no configurations and no instances. Permissions that name it remain.',
+    '其中没有配置和实例。引用它的权限将保留。',
   ),
   notEmpty: tr(
     (configs: number, services: number) =>
