@@ -5,6 +5,7 @@
 
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::sole_voter::Contact;
 use muster_core::persist::PREVIOUS_RELEASE;
 use muster_raft::IdentityRejection;
 use std::time::Duration;
@@ -26,6 +27,12 @@ pub enum ConnectFailure {
     /// The node there is of another cluster.
     #[error("it belongs to another Raft group, so the two exchange no data")]
     ForeignGroup(Standing),
+    /// The node there has the group and the id of this one.
+    #[error("it has this node's id, so one of the two runs on a copy of the other's data directory")]
+    SameId,
+    /// The node there, or this one, is a sole voter that has yielded.
+    #[error("one of the two has data of its own, and has yielded to another node")]
+    Yielded,
     /// Its release is older than the previous one.
     #[error(
         "it is refused, because it runs a release older than {PREVIOUS_RELEASE}: upgrade all members to \
@@ -56,7 +63,13 @@ impl ConnectFailure {
             Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(standing),
             // It never withdraws, so this node does unless it has a quorum.
             Self::OlderRelease => Some(Standing::Fit),
-            Self::WrongNode | Self::Outdated | Self::Copy | Self::Removed | Self::RefusesThisMember => None,
+            Self::SameId
+            | Self::Yielded
+            | Self::WrongNode
+            | Self::Outdated
+            | Self::Copy
+            | Self::Removed
+            | Self::RefusesThisMember => None,
         }
     }
 }
@@ -94,6 +107,8 @@ pub(super) struct DialState {
     pub(super) id: Option<NodeId>,
     /// Error of the last attempt.
     pub(super) error: Option<DialError>,
+    /// The node that answered the last attempt.
+    pub(super) contact: Contact,
     /// Position of the key that the node there last accepted.
     pub(super) key: usize,
     failures: u32,

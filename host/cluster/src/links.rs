@@ -97,6 +97,7 @@ struct LinksInner {
     pending: Mutex<HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>>,
     /// By address in the member list.
     connect_failures: Mutex<HashMap<String, ConnectFailure>>,
+    yielded_to: Mutex<Option<String>>,
     calls: AtomicU64,
     dropped: AtomicU64,
     sent: AtomicU64,
@@ -214,8 +215,22 @@ impl MemberLinks {
     }
 
     /// Returns the standing of each listed member that has another secret or another Raft group.
-    pub fn rejections(&self) -> Vec<Standing> {
-        self.0.connect_failures.lock().values().filter_map(|failure| failure.rejecting_peer()).collect()
+    /// For a sole voter, [`Self::yielded_to`] accounts for other groups instead.
+    pub fn rejections(&self, is_sole_voter: bool) -> Vec<Standing> {
+        let standing = |failure: &ConnectFailure| match failure {
+            ConnectFailure::ForeignGroup(_) if is_sole_voter => None,
+            _ => failure.rejecting_peer(),
+        };
+        self.0.connect_failures.lock().values().filter_map(standing).collect()
+    }
+
+    /// Returns the listed address of the node to which this one, a sole voter, has yielded.
+    pub fn yielded_to(&self) -> Option<String> {
+        self.0.yielded_to.lock().clone()
+    }
+
+    pub(super) fn set_yielded_to(&self, address: Option<String>) {
+        *self.0.yielded_to.lock() = address;
     }
 
     pub(super) fn set_connect_failures(&self, failures: HashMap<String, ConnectFailure>) {

@@ -9,7 +9,8 @@
 
 use muster_base::secret::{Secret, is_well_known};
 use muster_core::cluster::fitness::Standing;
-use muster_raft::IdentityClaim;
+use muster_core::cluster::sole_voter::Contender;
+use muster_raft::{IdentityClaim, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use snow::{Builder, HandshakeState, StatelessTransportState};
@@ -105,6 +106,15 @@ pub(super) struct PeerHello {
     /// Whether it started its group without data. Releases before 0.6.0 omit it.
     #[serde(default)]
     pub(super) is_founder: bool,
+    /// Present if it is the only voter of its group. Releases before 0.7.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sole_voter: Option<Contender>,
+}
+
+impl PeerHello {
+    pub(super) fn group(&self) -> Option<RaftGroupId> {
+        self.claim.as_ref()?.group
+    }
 }
 
 /// Error returned when the handshake fails.
@@ -327,6 +337,7 @@ mod tests {
             claim: None,
             standing: Standing::Proven,
             is_founder: false,
+            sole_voter: None,
         }
     }
 

@@ -16,7 +16,7 @@ const READINESS: &str = "/nacos/actuator/health/readiness";
 
 /// Repeats a command until it has this exit code and its output contains all `texts`. Returns the output.
 #[track_caller]
-fn wait_for_output(node: &Node, line: &str, code: i32, texts: &[&str]) -> String {
+pub(crate) fn wait_for_output(node: &Node, line: &str, code: i32, texts: &[&str]) -> String {
     eventually(DEADLINE, || {
         let mut command = Command::new(binary());
         command.args(line.split(' ')).args(["--server", &format!("http://127.0.0.1:{}", node.port())]);

@@ -171,6 +171,15 @@ pub(crate) fn sequential_tag(key: &[u8]) -> Option<u8> {
     key.first().copied().filter(|tag| matches!(*tag, HISTORY_CONTENT | HISTORY_INDEX | AUDIT | TRANSITION))
 }
 
+/// Returns the key ranges of user data, each with the number of rows that a node has before it is used.
+pub(crate) fn user_data_ranges() -> impl Iterator<Item = (Range<Vec<u8>>, usize)> {
+    let tagged =
+        [SERVICE, INSTANCE, CONFIG, NAMESPACE, CHECK_BINDING].map(|tag| (vec![tag]..vec![tag + 1], 0));
+    let access = |tag: u8| vec![ACCESS, tag]..vec![ACCESS, tag + 1];
+    // Creating the first administrator is part of the installation.
+    tagged.into_iter().chain([(access(KEY), 0), (access(USER), 1)])
+}
+
 /// Returns the key ranges that the row observer receives.
 pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 5] {
     [

@@ -1,6 +1,6 @@
 //! Reads rows that are not held in memory.
 
-use crate::schema::tables::{ROWS, history_index_range, history_range, row_key};
+use crate::schema::tables::{ROWS, history_index_range, history_range, row_key, user_data_ranges};
 use crate::storage::chunked_content::joined_row;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode};
 use crate::storage::rows::{LatestRows, read_change};
@@ -51,6 +51,14 @@ impl Store {
     pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
         let key = key.clone();
         self.with_db(move |db| row(db, &key))
+    }
+
+    /// Returns whether clients or operators have stored anything, beyond setting the node up.
+    ///
+    /// # Errors
+    /// Returns [`GetError`] if reading fails.
+    pub fn has_user_data(&self) -> BoxFuture<'_, Result<bool, GetError>> {
+        self.with_db(|db| db.read(has_user_data))
     }
 
     /// Reads the rows `keys` at one moment and lets `check` compare them. If it returns a reason, the data is
@@ -106,6 +114,17 @@ impl Store {
     pub fn history_sizes(&self, from: u64, count: usize) -> BoxFuture<'_, Result<HistorySizes, GetError>> {
         self.with_db(move |db| db.read(|txn| history_sizes(txn, from, count)))
     }
+}
+
+fn has_user_data(txn: &ReadTransaction) -> Result<bool, TxnError> {
+    let table = txn.open_table(ROWS)?;
+    for (range, initial_rows) in user_data_ranges() {
+        let mut rows = table.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
+        if rows.nth(initial_rows).transpose()?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 type HistorySizes = Vec<(u64, ConfigKey, u64)>;

@@ -3,7 +3,7 @@
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_base::tasks::Tasks;
-use muster_cluster::{MemberLinks, MemberRoster};
+use muster_cluster::{MemberLinks, MemberRoster, ServiceRecordFile};
 use muster_config::ConfigService;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::{DataState, Defect, Fitness, FitnessTracker, Observation};
@@ -78,18 +78,20 @@ impl FitnessMonitor {
         let raft = self.store.status();
         let peers = self.store.take_peer_progress();
         let voters = raft.members.iter().filter(|member| member.voter).map(|member| member.id);
+        let is_sole_voter = voters.eq([raft.node_id]);
         let seen = Observation {
             data: data_state(not_loaded.as_ref(), &join_state),
             has_quorum: self.reaches_leader(&raft),
-            is_sole_voter: voters.eq([raft.node_id]),
+            is_sole_voter,
             is_founder: self.store.is_founder(),
+            yielded_to: self.links.as_ref().and_then(MemberLinks::yielded_to),
             applied: raft.last_applied.unwrap_or(0),
             committed: peers.applied,
             heard_fit_peer: peers.is_fit,
             served_by_peer: peers.served,
             lacks_key,
             members: self.roster.len(),
-            rejected_by: self.links.as_ref().map(MemberLinks::rejections).unwrap_or_default(),
+            rejected_by: self.links.as_ref().map(|links| links.rejections(is_sole_voter)).unwrap_or_default(),
         };
         let previous = self.status.fitness();
         let fitness = state.tracker.observe(self.clock.now(), &seen);
@@ -136,10 +138,11 @@ impl FitnessMonitor {
                 Some(format!("{cause}; it has applied the log up to entry {} of {committed}", seen.applied))
             }
             Defect::Refused if seen.data == DataState::Refused => None,
+            Defect::Refused if seen.yielded_to.is_some() => seen.yielded_to.as_deref().map(yield_reason),
             Defect::Refused if seen.is_sole_voter && seen.is_founder => Some(
-                "it has the data of a standalone node, and its member list has led to another cluster. \
-                 Correct the data or the list, and restart it; see \"A member of another cluster\" in the \
-                 manual"
+                "it has the data of a standalone node, and its member list has led to a node with another \
+                 cluster.secret or too old a release. Correct that, and restart it; see \"A member of \
+                 another cluster\" in the manual"
                     .into(),
             ),
             Defect::Refused => Some(
@@ -175,6 +178,15 @@ impl FitnessMonitor {
         // It fails only during shutdown.
         step.await.unwrap_or(false)
     }
+}
+
+fn yield_reason(winner: &str) -> String {
+    format!(
+        "it is a cluster of its own, and has yielded to {winner}. To join that node, start it with an empty \
+         data directory. To serve its own data instead, stop or unlist the others, delete {} in its data \
+         directory, and restart it; see \"A member of another cluster\" in the manual",
+        ServiceRecordFile::NAME
+    )
 }
 
 fn data_state(not_loaded: Option<&NotLoaded>, join_state: &JoinState) -> DataState {

@@ -9,7 +9,7 @@ use super::setup::{self, StartContext};
 use crate::status::{STATUS, StatusCollector};
 use crate::survey::agreement::{AgreementMonitor, AgreementSources};
 use crate::survey::unchecked;
-use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
+use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers, ServiceRecordFile};
 use muster_config::listening::LISTENER_QUERY;
 use muster_config::{ConfigService, KEY_QUERY};
 use muster_core::cluster::NodeId;
@@ -29,7 +29,9 @@ pub(super) async fn join(
     agreement: &Arc<AgreementMonitor>,
     cluster: Option<(BoundPort, Psk, MemberLinks)>,
 ) -> Result<Option<Arc<ClusterHub>>, StartError> {
+    let service_record = ServiceRecordFile(context.data_dir.file(ServiceRecordFile::NAME));
     let Some(((socket, address), psk, links)) = cluster else {
+        service_record.discard();
         return setup::start_last_known(context, &registry.naming).await.map(|()| None);
     };
     let id = NodeId(context.store.node_id());
@@ -42,6 +44,7 @@ pub(super) async fn join(
         members: registry.members.clone(),
         store: context.store.clone(),
         bootstrap_expect: context.settings.cluster.bootstrap_expect.map(NonZeroUsize::get),
+        service_record,
         handlers: member_handlers(context, registry, configs, collector, agreement),
     };
     let replication = Arc::new(registry.naming.clone());

@@ -27,7 +27,7 @@ pub enum Defect {
     Starting,
     /// It has been missing a committed entry, or a leader that others have, for [`STALE_AFTER`].
     Stale,
-    /// The others reject its data directory, its secret or its Raft group.
+    /// The others reject its data directory, its secret or its Raft group, or it has yielded to another node.
     Refused,
     /// It was removed from the Raft group.
     Removed,
@@ -164,6 +164,8 @@ pub struct Observation {
     pub is_sole_voter: bool,
     /// Whether it started its group without data. A restored or recovered member did not.
     pub is_founder: bool,
+    /// The node that it has yielded to; see [`sole_voter`](super::sole_voter).
+    pub yielded_to: Option<String>,
     /// The log index that it has applied.
     pub applied: u64,
     /// The highest index that another member is known to have applied.
@@ -177,6 +179,7 @@ pub struct Observation {
     /// The number of listed members, including itself.
     pub members: usize,
     /// The listed members that reject its handshake, because of their secret or their Raft group.
+    /// For a sole voter, `yielded_to` accounts for those of another group instead.
     pub rejected_by: Vec<Standing>,
 }
 
@@ -185,9 +188,8 @@ impl Observation {
     fn is_outsider(&self, was_outsider: bool) -> bool {
         let count = |least: Standing| self.rejected_by.iter().filter(|peer| **peer >= least).count();
         if self.is_sole_voter && self.is_founder {
-            // A former standalone node. Of two such nodes the later one yields, because a node contacts the
-            // listed members before it first reports that it serves. It yields until its restart: the others
-            // may fall silent only because they are being restarted or recovered.
+            // A former standalone node. It withdraws until its restart, since the others may fall silent only
+            // because they are being restarted. That is not stored: such a rejection is not authenticated.
             return was_outsider || count(Standing::Proven) > 0;
         }
         match self.data {
@@ -247,7 +249,7 @@ impl FitnessTracker {
             DataState::Damaged => Some((Defect::Damaged, has_better_peer)),
             DataState::Refused => Some((Defect::Refused, true)),
             DataState::Removed => Some((Defect::Removed, true)),
-            _ if self.is_outsider => Some((Defect::Refused, true)),
+            _ if self.is_outsider || seen.yielded_to.is_some() => Some((Defect::Refused, true)),
             DataState::Missing => Some((Defect::Starting, seen.members > 1)),
             _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
             DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),

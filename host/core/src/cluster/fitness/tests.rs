@@ -24,6 +24,7 @@ fn at(applied: u64, committed: u64) -> Observation {
         has_quorum: true,
         is_sole_voter: false,
         is_founder: false,
+        yielded_to: None,
         applied,
         committed,
         heard_fit_peer: true,
@@ -164,6 +165,17 @@ fn former_standalone_node_yields_to_any_serving_member_and_a_restored_one_to_a_f
     };
     assert_eq!(history(|second| seen(true, second)), "0: refused withdrawn");
     assert_eq!(history(|second| seen(false, second)), "0: fit, 20: refused withdrawn, 40: fit");
+}
+
+#[test]
+fn sole_voter_is_withdrawn_for_as_long_as_it_has_yielded() {
+    let seen = |second| Observation {
+        is_sole_voter: true,
+        is_founder: true,
+        yielded_to: (second < 10).then(|| "10.0.0.2:8848".into()),
+        ..at(5, 5)
+    };
+    assert_eq!(history(seen), "0: refused withdrawn, 10: fit");
 }
 
 #[test]
