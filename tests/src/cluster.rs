@@ -6,6 +6,7 @@ use crate::node::Node;
 use crate::ports::free_port;
 use crate::proxy::Proxy;
 use crate::wait::{ensure, eventually};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -14,6 +15,9 @@ use tempfile::TempDir;
 const SECRET: &str = "Marked-Secret of the members";
 /// Timeout for bootstrapping or joining a Raft group on a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Host of the member ports behind proxies. Members also dial the addresses that the others advertise, which
+/// must not lead around the proxies.
+const PROXIED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// A test cluster. Each directed link between two nodes has its own proxy.
 #[derive(Debug)]
@@ -76,7 +80,18 @@ impl Cluster {
     /// If a node fails to start.
     #[track_caller]
     pub fn start_direct(count: usize) -> Self {
-        Self::prepare(count, false).start_and_wait(count)
+        Self::start_direct_with(count, |config| config)
+    }
+
+    /// Like [`Cluster::start_direct`], applying `customize` to the settings of each node.
+    ///
+    /// # Panics
+    /// If a node fails to start.
+    #[track_caller]
+    pub fn start_direct_with(count: usize, customize: impl Fn(Config) -> Config) -> Self {
+        let mut cluster = Self::prepare(count, false);
+        cluster.configs = cluster.configs.into_iter().map(customize).collect();
+        cluster.start_and_wait(count)
     }
 
     /// Prepares `count` nodes and starts the first as the only member. [`Cluster::grow`] adds the others.
@@ -96,10 +111,25 @@ impl Cluster {
     /// If a node fails to start.
     #[track_caller]
     pub fn start_with_data(count: usize, prepare: impl FnOnce(&Path)) -> Self {
-        let mut cluster = Self::prepare(count, true);
-        cluster.write_member_lists(&(0..count).collect::<Vec<_>>());
-        cluster.nodes[0] = Some(Node::with_data(cluster.configs[0].clone(), prepare));
+        let mut cluster = Self::unstarted(count);
+        cluster.start_node(0, prepare);
         cluster.start_and_wait(count)
+    }
+
+    /// Prepares `count` nodes that list each other, for [`Cluster::start_node`].
+    pub fn unstarted(count: usize) -> Self {
+        let cluster = Self::prepare(count, true);
+        cluster.write_member_lists(&(0..count).collect::<Vec<_>>());
+        cluster
+    }
+
+    /// Starts a node for the first time, after `prepare` has filled its data directory.
+    ///
+    /// # Panics
+    /// If it fails to start.
+    #[track_caller]
+    pub fn start_node(&mut self, index: usize, prepare: impl FnOnce(&Path)) {
+        self.nodes[index] = Some(Node::with_data(self.configs[index].clone(), prepare));
     }
 
     #[track_caller]
@@ -203,15 +233,18 @@ impl Cluster {
                     addresses.push(format!("127.0.0.1:{port}"));
                     continue;
                 }
-                let proxy = Proxy::for_members(*port);
+                let proxy = Proxy::for_member_at(PROXIED_HOST, *port);
                 addresses.push(format!("127.0.0.1:{}", proxy.port()));
                 cluster.proxies.push((from, to, proxy));
             }
-            let config = Config::new()
+            let mut config = Config::new()
                 .text("http", "bind", &format!("127.0.0.1:{}", ports[from]))
                 .text("lookup", "type", "file")
                 .text("lookup.settings", "file", &cluster.member_list_path(from).to_string_lossy())
                 .text("cluster", "secret", SECRET);
+            if use_proxies {
+                config = config.text("cluster", "bind", &format!("{PROXIED_HOST}:{}", ports[from] + 1_001));
+            }
             cluster.configs.push(config);
             cluster.addresses.push(addresses);
         }

@@ -48,15 +48,7 @@ impl Proxy {
         Self::start(Ipv4Addr::LOCALHOST, node, CLIENT_OFFSETS)
     }
 
-    /// Starts a proxy for the node's member port.
-    ///
-    /// # Panics
-    /// If no ports are free.
-    pub fn for_members(node: u16) -> Self {
-        Self::for_member_at(Ipv4Addr::LOCALHOST, node)
-    }
-
-    /// Like [`Proxy::for_members`], for a node at another loopback address.
+    /// Starts a proxy for the member port of the node at `host`.
     ///
     /// # Panics
     /// If no ports are free.

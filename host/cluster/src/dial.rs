@@ -29,12 +29,17 @@ type Session = (PeerHello, SessionReader, SessionWriter);
 
 impl ClusterHub {
     /// Opens a connection to every member that has none, and checks the addresses that may lead elsewhere by
-    /// now.
+    /// now. A member of the Raft group is also dialed at its recorded address, since the lookup may be wrong.
     pub(super) fn dial(self: &Arc<Self>) {
         let now = Instant::now();
         let aliases = self.options().members.aliases();
+        let group = self.group_members();
+        let absent = group.iter().filter(|member| self.links().get(member.id).is_none());
+        let recorded =
+            absent.map(|member| &member.recorded).filter(|address| **address != self.options().address);
         let mut state = self.state();
-        let addresses: Vec<String> = state.members.peers().keys().chain(&aliases).cloned().collect();
+        let addresses: Vec<String> =
+            state.members.peers().keys().chain(&aliases).chain(recorded).cloned().collect();
         for address in addresses {
             let attempt = state.attempts.entry(address.clone()).or_default();
             let is_due = match self.link_of(attempt) {
@@ -57,8 +62,13 @@ impl ClusterHub {
     /// Finds out which node `address` leads to, and keeps the connection if that member has none.
     async fn open(self: &Arc<Self>, address: &str) -> Result<(), DialError> {
         let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
-        let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out)??;
+        let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out).flatten();
+        self.record_contact(address, session.as_ref().ok().map(|session| &session.0));
+        let session = session?;
         let hello = session.0.clone();
+        if !self.options().members.is_listed(address) && !self.is_in_group(NodeId(hello.id)) {
+            return Err(DialError::other("another node has this address, and the lookup does not name it"));
+        }
         if self.has_replaced_this_group(&hello) {
             self.store().on_rejected(hello.id, IdentityRejection::Outdated);
             return Err(ConnectFailure::RefusesThisMember.into());
@@ -66,10 +76,7 @@ impl ClusterHub {
         self.ensure_same_group(&hello)?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
-            return Err(DialError::other(
-                "the peer has this node's id: one of the two runs on a copy of the other's data \
-                 directory (or both were standalone nodes with the same node.id)",
-            ));
+            return Err(ConnectFailure::SameId.into());
         }
         if !is_own_id && !self.is_connected(&hello) {
             self.verify_session(session, self.options().id).await?;
@@ -89,7 +96,7 @@ impl ClusterHub {
 
     /// Comes before every other check: the ids of another cluster say nothing about the members of this one.
     fn ensure_same_group(&self, hello: &PeerHello) -> Result<(), ConnectFailure> {
-        let is_foreign = self.is_foreign(hello.claim.as_ref().and_then(|claim| claim.group));
+        let is_foreign = self.is_foreign(hello.group());
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
     }
 
@@ -109,7 +116,7 @@ impl ClusterHub {
     /// Returns whether this node would join the group of a peer that its member list does not lead to, such
     /// as a restored copy of the cluster that still lists this address.
     fn would_join_unlisted_group(&self, hello: &PeerHello) -> bool {
-        let group = hello.claim.as_ref().and_then(|claim| claim.group);
+        let group = hello.group();
         let state = self.state();
         let is_listed = state.members.peers().contains_key(&hello.address)
             || state.reports.values().any(|report| report.group == group);
@@ -124,8 +131,9 @@ impl ClusterHub {
     /// Returns whether the Raft group knows `address` as that of another member than the one found there,
     /// which has an entry of its own.
     fn belongs_to_another_member(&self, address: &str, found: &PeerHello) -> bool {
-        let has_entry =
-            found.id == self.options().id.0 || self.state().members.peers().contains_key(&found.address);
+        let has_entry = found.id == self.options().id.0
+            || !self.options().members.is_listed(address)
+            || self.state().members.peers().contains_key(&found.address);
         let members = self.store().status().members;
         let name = to_raft_address(address);
         has_entry
@@ -284,6 +292,7 @@ impl ClusterHub {
         let (hello, mut reader, mut writer) = session;
         let claim = hello.claim.as_ref().filter(|claim| claim.level >= Some(MIN_COMMAND_LEVEL));
         let claim = claim.ok_or(ConnectFailure::OlderRelease)?;
+        self.ensure_sole_voter_serves(&hello)?;
         let (first_frame, verified) = match self.store().verify_peer(claim).await {
             Ok(peer_guard) => (MemberFrame::KeepAlive, Ok(peer_guard)),
             Err(IdentityError::Refused(rejection)) => {
@@ -328,12 +337,7 @@ impl ClusterHub {
         else {
             return;
         };
-        {
-            let mut state = self.state();
-            if state.members.peers().contains_key(&hello.address) {
-                state.attempts.entry(hello.address.clone()).or_default().id = Some(id);
-            }
-        }
+        self.claim_entry(&mut self.state(), &hello.address, id);
         tracing::info!(member = id.0, address = hello.address, "connected to member");
         link::start(self.tasks(), self, &link, outbound, reader, writer);
         self.announce_link(link);

@@ -63,6 +63,8 @@ struct PeerObservation {
     id: NodeId,
     linked: bool,
     up: bool,
+    /// Whether the lookup names it.
+    listed: bool,
     report: StatusReport,
 }
 
@@ -72,7 +74,7 @@ struct MembershipSnapshot<'a> {
     address: String,
     group: Option<RaftGroupId>,
     reached_members: BTreeSet<NodeId>,
-    /// One entry for every other listed member; `None` if it has never reported.
+    /// One entry for every other member; `None` if it has never reported.
     others: Vec<Option<PeerObservation>>,
     bootstrap_expect: Option<usize>,
     /// Connected members.
@@ -115,7 +117,7 @@ impl MembershipSnapshot<'_> {
         if !moves.is_empty() {
             return MembershipAction::Move(moves);
         }
-        for peer in self.available_peers(group) {
+        for peer in self.available_peers(group).filter(|peer| peer.listed) {
             let address = to_raft_address(&peer.report.address);
             let known = self.status.members.iter().find(|member| member.id == peer.id.0);
             let mut previous =
@@ -186,6 +188,8 @@ impl ClusterHub {
                 MembershipAction::Nothing => {}
                 // An outsider would take an empty node that is meant for the cluster into its own group.
                 MembershipAction::Admit(..) if may_be_outsider => {}
+                // The store records a sole voter's address at the start, and fails beside another change.
+                MembershipAction::Move(_) if defect == Some(Defect::Starting) && self.is_sole_voter() => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
                     Err(error) => tracing::error!(%error, "failed to bootstrap raft group"),
@@ -268,6 +272,7 @@ impl ClusterHub {
                 id,
                 linked,
                 up: matches!(peer.state, MemberState::Up | MemberState::Starting),
+                listed: options.members.is_listed(address),
                 report,
             })
         });
@@ -314,7 +319,7 @@ mod tests {
             applied: None,
             info: BTreeMap::new(),
         };
-        Some(PeerObservation { id: NodeId(id), linked: true, up: true, report })
+        Some(PeerObservation { id: NodeId(id), linked: true, up: true, listed: true, report })
     }
 
     fn membership_snapshot(
@@ -394,6 +399,19 @@ mod tests {
             membership_snapshot(ours, foreign, &leader_status).next_action(),
             MembershipAction::Nothing
         );
+    }
+
+    #[test]
+    fn a_node_that_the_lookup_omits_may_move_but_is_not_admitted() {
+        let ours = RaftGroupId::new(5);
+        let mut leader_status = status(RaftRole::Leader, &[1, 2]);
+        leader_status.members[1].address = "10.0.7.2:7848".into();
+        let action = |id| {
+            let omitted = peer(id, ours, &[]).map(|peer| PeerObservation { listed: false, ..peer });
+            membership_snapshot(ours, vec![omitted], &leader_status).next_action()
+        };
+        assert_eq!(action(2), MembershipAction::Move([(2, "10.0.0.2:7848".into())].into()));
+        assert_eq!(action(3), MembershipAction::Nothing);
     }
 
     #[test]

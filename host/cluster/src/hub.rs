@@ -8,12 +8,15 @@ use super::list;
 use super::replication::{DeliveryError, ReplicationHandler};
 use super::request_handlers::{CallBody, RequestHandlers};
 use super::secure::{PeerHello, Psk};
+use super::service_record::ServiceRecordFile;
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
+use muster_core::cluster::sole_voter::{ServiceRecord, SoleVoter};
 use muster_core::cluster::{MemberList, MemberView, NodeId};
 use muster_raft::{JoinState, Store};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -43,6 +46,14 @@ pub enum HubError {
     /// The node is the only voter, and its store does not allow it to become leader.
     #[error(transparent)]
     Store(#[from] muster_raft::OpenError),
+    /// It is not known whether the node has yielded.
+    #[error("cannot read {path}: {error}. Repair the file, or delete it while the other members run")]
+    ServiceRecord {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        error: std::io::Error,
+    },
 }
 
 /// Options for a [`ClusterHub`].
@@ -63,6 +74,8 @@ pub struct HubOptions {
     /// Number of members needed to bootstrap the Raft group. `None` means all listed members, and at least
     /// two.
     pub bootstrap_expect: Option<usize>,
+    /// The file in which a sole voter remembers its decision.
+    pub service_record: ServiceRecordFile,
     /// Handlers for other requests from members.
     pub handlers: RequestHandlers,
 }
@@ -88,6 +101,7 @@ pub(super) struct HubState {
     pub(super) dialing: HashSet<String>,
     /// The latest report of each member.
     pub(super) reports: BTreeMap<String, StatusReport>,
+    pub(super) sole_voter: SoleVoter,
     /// The view last delivered to the naming loop.
     view: Option<MemberView>,
 }
@@ -106,15 +120,17 @@ impl ClusterHub {
         clock: Clock,
         tasks: Tasks,
     ) -> Arc<Self> {
+        let incarnation = rand::random();
         let state = HubState {
             members: MemberList::new(options.id, &options.address),
             attempts: BTreeMap::new(),
             dialing: HashSet::new(),
             reports: BTreeMap::new(),
+            sole_voter: SoleVoter::new(options.address.clone(), incarnation, ServiceRecord::default()),
             view: None,
         };
         Arc::new(Self {
-            incarnation: rand::random(),
+            incarnation,
             options,
             replication,
             clock,
@@ -132,11 +148,14 @@ impl ClusterHub {
     /// See [`HubError`].
     pub async fn start(self: &Arc<Self>, listener: TcpListener) -> Result<(), HubError> {
         // The group task may run first, and must not bootstrap as if this node were the only member.
-        self.state().members.set_addresses(&self.listed_addresses());
+        let group = self.group_members();
+        self.merge_members(&mut self.state(), &group);
+        let service_record = self.load_service_record()?;
         self.spawn("member listener", |hub| async move { hub.accept(listener).await });
         self.spawn("members", |hub| async move { hub.maintain_members().await });
         self.spawn("raft group", |hub| async move { hub.maintain_group().await });
         self.verify_identity().await?;
+        self.settle_sole_voter(service_record).await;
         self.sync_members().await?;
         self.replication.load().await?;
         // No deadline: the load ends by itself once it makes no progress.
@@ -218,6 +237,10 @@ impl ClusterHub {
         &self.options.store
     }
 
+    pub(super) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
     pub(super) fn tasks(&self) -> &Tasks {
         &self.tasks
     }
@@ -237,13 +260,15 @@ impl ClusterHub {
 
     pub(super) async fn hello(&self) -> Result<PeerHello, String> {
         let claim = self.store().claim().await.map_err(|error| error.to_string())?;
+        let (standing, sole_voter) = self.own_standing().await;
         Ok(PeerHello {
             id: self.options.id.0,
             incarnation: self.incarnation,
             address: self.options.address.clone(),
             claim: Some(claim),
-            standing: self.store().fitness().standing(),
+            standing,
             is_founder: self.store().is_founder(),
+            sole_voter,
         })
     }
 
@@ -298,21 +323,15 @@ impl ClusterHub {
         }
     }
 
-    fn listed_addresses(&self) -> Vec<String> {
-        self.options.members.list().load().iter().map(|member| member.address.clone()).collect()
-    }
-
     /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
     async fn sync_members(self: &Arc<Self>) -> Result<(), DeliveryError> {
         let _in_order = self.sync_lock.lock().await;
-        let addresses = self.listed_addresses();
-        let aliases = self.options.members.aliases();
+        let group = self.group_members();
+        let assigned = self.merge_members(&mut self.state(), &group);
+        assigned.into_iter().for_each(|address| self.report(address));
         let view = {
             let mut state = self.state();
-            state.members.set_addresses(&addresses);
-            state.attempts.retain(|address, _| addresses.contains(address) || aliases.contains(address));
             self.publish_connect_failures(&state);
-            state.reports.retain(|address, _| addresses.contains(address));
             let info = state.reports.iter().map(|(address, report)| (address.as_str(), &report.info));
             self.options.members.update(state.members.peers(), &info.collect());
             let view = state.members.view();
@@ -333,7 +352,9 @@ impl ClusterHub {
     fn publish_connect_failures(&self, state: &HubState) {
         let failures = state.attempts.iter().filter_map(|(address, attempt)| {
             let failure = attempt.connect_failure().filter(|_| self.link_of(attempt).is_none())?;
-            Some((address.clone(), failure))
+            // Another cluster may have got a lost member's address. That must not make this node withdraw.
+            let is_stranger = failure.rejecting_peer().is_some() && !self.options.members.is_listed(address);
+            (!is_stranger).then(|| (address.clone(), failure))
         });
         self.links().set_connect_failures(failures.collect());
     }
@@ -357,25 +378,26 @@ impl ClusterHub {
     /// Waits until every member has been reached or has failed once.
     async fn await_first_contact(&self) {
         let all_tried = async {
-            loop {
-                {
-                    let state = self.state();
-                    let tried = |address: &String| {
-                        let reached =
-                            state.members.peers().get(address).is_some_and(|peer| peer.id.is_some());
-                        reached || state.attempts.get(address).is_some_and(|attempt| attempt.error.is_some())
-                    };
-                    let list = self.options.members.list().load_full();
-                    let others = list.iter().filter(|member| member.address != self.options.address);
-                    if others.map(|member| &member.address).all(tried) {
-                        return;
-                    }
-                }
+            while !self.has_tried_all_members() {
                 sleep(Duration::from_millis(20)).await;
             }
         };
         // Members that have not responded by then are handled like any failing member.
         let _ = timeout(CONNECT_TIMEOUT + REPORT_TIMEOUT, all_tried).await;
+    }
+
+    fn has_tried_all_members(&self) -> bool {
+        let group = self.group_members();
+        let state = self.state();
+        let peers = state.members.peers();
+        let reached = state.members.view().others;
+        let is_tried = |address: &String| {
+            *address == self.options.address
+                || peers.get(address).is_some_and(|peer| peer.id.is_some())
+                || state.attempts.get(address).is_some_and(|attempt| attempt.error.is_some())
+        };
+        let unreached = group.iter().filter(|member| !reached.contains_key(&member.id));
+        peers.keys().chain(unreached.map(|member| &member.recorded)).all(is_tried)
     }
 
     /// Exchanges status reports with the member at `address`.
@@ -418,24 +440,24 @@ impl ClusterHub {
     pub(super) fn on_report(&self, id: NodeId, report: StatusReport) {
         let address = {
             let mut state = self.state();
-            let has_id = |(_, attempt): &(&String, &DialState)| attempt.id == Some(id);
-            let known = state.attempts.iter().find(has_id).map(|(address, _)| address.clone());
-            if state.members.peers().contains_key(&report.address) {
-                state.attempts.entry(report.address.clone()).or_default().id = Some(id);
-                report.address.clone()
+            if self.claim_entry(&mut state, &report.address, id) {
+                Some(report.address.clone())
             } else {
-                known.unwrap_or_default()
+                let has_id =
+                    |address: &&String| state.attempts.get(*address).is_some_and(|one| one.id == Some(id));
+                state.members.peers().keys().find(has_id).cloned()
             }
         };
-        if address.is_empty() {
-            tracing::warn!(
+        match address {
+            Some(address) => self.mark_reached(&address, id, report),
+            // The next merge gives it an entry.
+            None if self.is_in_group(id) => self.changed.notify_one(),
+            None => tracing::warn!(
                 member = id.0,
                 address = report.address,
                 "received report from a node that is not in the member list"
-            );
-            return;
+            ),
         }
-        self.mark_reached(&address, id, report);
     }
 
     fn mark_reached(&self, address: &str, id: NodeId, report: StatusReport) {

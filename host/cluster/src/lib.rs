@@ -14,12 +14,15 @@ mod link;
 mod links;
 mod list;
 pub mod member;
+mod membership;
 mod peers;
 mod replication;
 mod request_handlers;
 mod roster;
 mod secure;
 mod send_queue;
+mod service_record;
+mod sole_voter;
 #[cfg(test)]
 mod tests;
 
@@ -35,3 +38,4 @@ pub use replication::{DeliveryError, DeliveryFuture, ReplicationHandler};
 pub use request_handlers::{RequestHandlers, RequestKind};
 pub use roster::MemberRoster;
 pub use secure::{Psk, WeakSecret};
+pub use service_record::ServiceRecordFile;

@@ -1,4 +1,4 @@
-//! The published member list: this node first, then the members found by the lookup.
+//! The published member list: this node first, then the members of the lookup and of the Raft group.
 
 use crate::member::{Member, MemberState};
 use arc_swap::ArcSwap;
@@ -29,6 +29,9 @@ struct Listing {
     found: Vec<Member>,
     /// Those of its addresses that lead to this node, although it does not advertise them.
     aliases: BTreeSet<String>,
+    /// The addresses after the last merge with the Raft group. Only the next merge removes one, so that
+    /// readers never miss a member that a new result omits.
+    merged: BTreeSet<String>,
 }
 
 impl MemberList {
@@ -81,7 +84,7 @@ impl MemberList {
             listing.aliases.remove(address)
         };
         if changed {
-            self.publish(&this, &listing);
+            self.publish(self.members_of(&this, &listing));
         }
         changed
     }
@@ -91,7 +94,17 @@ impl MemberList {
         self.lock_listing().aliases.clone()
     }
 
-    /// Replaces the list with a lookup result. Remaining members keep their state.
+    /// Returns the addresses that the lookup names.
+    pub(super) fn listed_addresses(&self) -> BTreeSet<String> {
+        self.lock_listing().found.iter().map(|member| member.address.clone()).collect()
+    }
+
+    /// Returns whether the lookup names `address`.
+    pub(super) fn is_listed(&self, address: &str) -> bool {
+        self.lock_listing().found.iter().any(|member| member.address == address)
+    }
+
+    /// Replaces the result of the lookup. Remaining members keep their state.
     ///
     /// Returns whether the result included this node, which stays a member either way.
     pub fn replace_from_lookup(&self, found: &[FoundMember]) -> bool {
@@ -102,19 +115,34 @@ impl MemberList {
         listing.aliases.retain(is_listed);
         let includes_self = is_listed(&this.address) || !listing.aliases.is_empty();
         listing.found = found;
-        self.publish(&this, &listing);
+        self.publish(self.members_of(&this, &listing));
         includes_self
     }
 
-    fn publish(&self, this: &Member, listing: &Listing) {
+    fn members_of(&self, this: &Member, listing: &Listing) -> Vec<Member> {
         let list = self.list.load();
         let known: BTreeMap<&String, &Member> = list.iter().map(|member| (&member.address, member)).collect();
         let mut seen: BTreeSet<&String> = listing.aliases.iter().chain([&this.address]).collect();
-        let others = listing.found.iter().filter(|member| seen.insert(&member.address));
-        let others = others.map(|member| known.get(&member.address).copied().unwrap_or(member));
-        let mut members: Vec<Member> = std::iter::once(this).chain(others).cloned().collect();
+        let mut members = vec![this.clone()];
+        for found in listing.found.iter().filter(|member| seen.insert(&member.address)) {
+            let mut member = known.get(&found.address).copied().unwrap_or(found).clone();
+            if std::mem::take(&mut member.is_omitted) {
+                // Adds the lookup's metadata. The member's own reports take precedence.
+                member.extend_info =
+                    found.extend_info.clone().into_iter().chain(member.extend_info).collect();
+            }
+            members.push(member);
+        }
+        for address in listing.merged.iter().filter(|address| !seen.contains(address)) {
+            let member = known.get(address).copied().cloned().or_else(|| member_at(address));
+            members.extend(member.map(|member| Member { is_omitted: true, ..member }));
+        }
         members[1..].sort_by(|a, b| a.address.cmp(&b.address));
-        if **list != members {
+        members
+    }
+
+    fn publish(&self, members: Vec<Member>) {
+        if **self.list.load() != members {
             self.list.store(Arc::new(members));
         }
     }
@@ -130,15 +158,16 @@ impl MemberList {
         listed.iter().filter(|address| **address != own_address && !aliases.contains(*address)).count()
     }
 
-    /// Publishes the other members' states and reported metadata.
+    /// Publishes the other members, with their states and reported metadata.
     pub fn update(
         &self,
         peers: &BTreeMap<String, Peer>,
         info: &BTreeMap<&str, &BTreeMap<String, serde_json::Value>>,
     ) {
-        let _writing = self.lock_own_member();
-        let list = self.list.load();
-        let mut members = Vec::clone(&list);
+        let this = self.lock_own_member();
+        let mut listing = self.lock_listing();
+        listing.merged = peers.keys().cloned().collect();
+        let mut members = self.members_of(&this, &listing);
         for member in &mut members[1..] {
             let Some(peer) = peers.get(&member.address) else { continue };
             member.state = peer.state;
@@ -150,9 +179,7 @@ impl MemberList {
                 member.extend_info.extend(info.iter().map(|(key, value)| (key.clone(), value.clone())));
             }
         }
-        if **list != members {
-            self.list.store(Arc::new(members));
-        }
+        self.publish(members);
     }
 
     /// Records that a report of the member at `address` arrived at `date`.
@@ -172,6 +199,11 @@ impl MemberList {
     fn lock_own_member(&self) -> parking_lot::MutexGuard<'_, Member> {
         self.own_member.lock()
     }
+}
+
+fn member_at(address: &str) -> Option<Member> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some(Member::new(host, port.parse().ok()?, MemberState::Up))
 }
 
 fn to_member(found: &FoundMember, main_port: u16) -> Member {
@@ -204,6 +236,19 @@ mod tests {
         assert_eq!(addresses(&members), ["10.0.0.2:8848", "10.0.0.1:9000", "10.0.0.3:8848"]);
         assert!(members.replace_from_lookup(&[found_member("10.0.0.2", None)]));
         assert_eq!(addresses(&members), ["10.0.0.2:8848"]);
+    }
+
+    #[test]
+    fn only_a_merge_removes_a_member_that_the_lookup_omits() {
+        let members = MemberList::new("n1", 8848);
+        members.replace_from_lookup(&[found_member("n2", None)]);
+        let peer = Peer { state: MemberState::Up, failures: 0, id: Some(NodeId(2)), is_withdrawn: false };
+        members.update(&[("n2:8848".to_owned(), peer)].into(), &BTreeMap::new());
+        members.replace_from_lookup(&[found_member("n1", None)]);
+        let kept = members.list().load()[1].clone();
+        assert!(kept.is_omitted && kept.id == Some(NodeId(2)));
+        members.update(&BTreeMap::new(), &BTreeMap::new());
+        assert_eq!(addresses(&members), ["n1:8848"]);
     }
 
     #[test]

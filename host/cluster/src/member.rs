@@ -33,6 +33,9 @@ pub struct Member {
     /// Node id, known after the first contact. Not serialized: clients identify members by address.
     #[serde(skip)]
     pub id: Option<NodeId>,
+    /// Whether it is another member of the Raft group, which the lookup does not name.
+    #[serde(skip)]
+    pub is_omitted: bool,
 }
 
 impl Member {
@@ -56,6 +59,7 @@ impl Member {
             }),
             grpc_report_enabled: false,
             id: None,
+            is_omitted: false,
         }
     }
 }

@@ -71,6 +71,7 @@ async fn connect(claim: Value) -> ([bool; 2], Option<ConnectFailure>) {
         members,
         store: store.clone(),
         bootstrap_expect: None,
+        service_record: ServiceRecordFile(directory.path().join(ServiceRecordFile::NAME)),
         handlers: RequestHandlers::default(),
     };
     let hub = ClusterHub::new(options, Arc::new(NoReplication), Clock::system(), tasks);
@@ -84,7 +85,7 @@ async fn connect(claim: Value) -> ([bool; 2], Option<ConnectFailure>) {
     while !when_dialling && links.connect_failure(&peer_address).is_none() {
         sleep(Duration::from_millis(10)).await;
     }
-    assert_eq!(links.rejections(), Vec::from_iter((!when_dialling).then_some(Standing::Fit)));
+    assert_eq!(links.rejections(false), Vec::from_iter((!when_dialling).then_some(Standing::Fit)));
     store.shutdown().await.unwrap();
     ([when_dialling, when_dialled], links.connect_failure(&peer_address))
 }

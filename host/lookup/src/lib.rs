@@ -1,8 +1,7 @@
 //! Member lookup: polls the lookup plugin at the interval it requests and publishes the member list.
 //!
-//! A failed lookup leaves the list unchanged, and no result drops a voter that is up. The list is cached on
-//! disk, so that a node can start while the source is unavailable. One task owns the source; operators switch
-//! it by command.
+//! A failed or empty lookup leaves the list unchanged. The list is cached on disk, so that a node can start
+//! while the source is unavailable. One task owns the source; operators switch it by command.
 
 mod active;
 mod admin;
@@ -13,7 +12,6 @@ mod plugin;
 mod preview;
 mod progress;
 mod switch;
-mod voters;
 
 pub use active::ActiveLookup;
 pub use admin::LookupAdmin;
@@ -27,12 +25,9 @@ pub use switch::{LookupHandle, SwitchError};
 use cache::MemberListCache;
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
-use muster_core::cluster::NodeId;
 use muster_core::plugin::{FoundMember, LookupResponse};
 use muster_rollout::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_settings::{self as settings, millis};
-use plugin::member_address;
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -104,6 +99,16 @@ pub struct NoMembers {
     pub cache_path: PathBuf,
 }
 
+/// Error returned when a poll yields no list.
+#[derive(Debug, thiserror::Error)]
+enum PollError {
+    #[error("{0}")]
+    Failed(String),
+    /// The source works, and is polled again after `next`. Even a sole member must be listed.
+    #[error("it returned no members")]
+    Empty { next: Duration },
+}
+
 /// Keeps this node's member list up to date.
 pub struct LookupTask<M: SourceFactory> {
     source: M::Source,
@@ -115,9 +120,6 @@ pub struct LookupTask<M: SourceFactory> {
     cookie: Option<Vec<u8>>,
     /// The list in use, from the source or the cache.
     last: Option<Vec<FoundMember>>,
-    /// The source's last result, while it omits voters that are up.
-    incomplete: Option<Vec<FoundMember>>,
-    voters: Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
     failures: u32,
     warned_self_missing: bool,
     /// Whether startup has finished.
@@ -145,8 +147,6 @@ impl<M: SourceFactory> LookupTask<M> {
             members,
             cookie: None,
             last: None,
-            incomplete: None,
-            voters: Box::new(BTreeSet::new),
             failures: 0,
             warned_self_missing: false,
             serving: false,
@@ -161,14 +161,21 @@ impl<M: SourceFactory> LookupTask<M> {
     /// Performs the initial lookup. Returns the delay until the next one.
     ///
     /// # Errors
-    /// Returns [`NoMembers`] if every attempt fails and no list is cached.
+    /// Returns [`NoMembers`] if every attempt fails and no list is cached. An empty result is no error.
     pub async fn initial_lookup(&mut self) -> Result<Duration, NoMembers> {
         let mut reason = String::new();
         for attempt in 1..=STARTUP_ATTEMPTS {
             self.accept_partial = attempt == STARTUP_ATTEMPTS;
             match self.poll().await {
                 Ok(next) => return Ok(next),
-                Err(error) => reason = error,
+                Err(error @ PollError::Empty { next }) => {
+                    if !(self.clustered && self.start_from_cache(&error.to_string())) {
+                        let lookup = &self.schedule.name;
+                        tracing::warn!(lookup, %error, "member lookup failed; starting without a list");
+                    }
+                    return Ok(next);
+                }
+                Err(PollError::Failed(error)) => reason = error,
             }
             if attempt == 1 && self.start_from_cache(&reason) {
                 return Ok(self.retry_delay());
@@ -184,12 +191,6 @@ impl<M: SourceFactory> LookupTask<M> {
     #[must_use]
     pub fn with_rollouts(self, active: &ActiveLookup) -> Self {
         Self { version_changed: active.version_changed.clone(), ..self }
-    }
-
-    /// Sets the function that returns the voters of the Raft group.
-    #[must_use]
-    pub fn with_voters(self, voters: impl Fn() -> BTreeSet<NodeId> + Send + Sync + 'static) -> Self {
-        Self { voters: Box::new(voters), ..self }
     }
 
     /// Spawns the task that polls the source and handles switch commands.
@@ -235,16 +236,24 @@ impl<M: SourceFactory> LookupTask<M> {
                 %error,
                 "member lookup failed; keeping the last list"
             );
-            self.retry_delay()
+            match error {
+                PollError::Failed(_) => self.retry_delay(),
+                PollError::Empty { next } => next,
+            }
         })
     }
 
     /// Polls the source once and publishes any change.
-    async fn poll(&mut self) -> Result<Duration, String> {
+    async fn poll(&mut self) -> Result<Duration, PollError> {
         let response = self.query_source().await.inspect_err(|error| {
             self.failures += 1;
             let subject = failure_subject(&self.schedule.name);
-            self.plugin_failures.record_failure(self.clock.date(), &subject, "lookup.failed", error);
+            self.plugin_failures.record_failure(
+                self.clock.date(),
+                &subject,
+                "lookup.failed",
+                &error.to_string(),
+            );
             self.progress.record_failure();
         })?;
         if self.failures > 0 {
@@ -252,15 +261,9 @@ impl<M: SourceFactory> LookupTask<M> {
         }
         self.failures = 0;
         self.progress.record_success();
+        self.plugin_failures.record_success(&failure_subject(&self.schedule.name));
         let next = match response {
-            LookupResponse::Unchanged(next) => {
-                // The omitted voters may have stopped or been removed since.
-                match self.incomplete.take() {
-                    Some(found) => self.adopt(found),
-                    None => self.plugin_failures.record_success(&failure_subject(&self.schedule.name)),
-                }
-                next
-            }
+            LookupResponse::Unchanged(next) => next,
             LookupResponse::Changed { members, cookie, next, .. } => {
                 self.cookie = Some(cookie);
                 self.adopt(members);
@@ -270,18 +273,18 @@ impl<M: SourceFactory> LookupTask<M> {
         Ok(self.schedule.clamp_interval(next))
     }
 
-    async fn query_source(&mut self) -> Result<LookupResponse, String> {
-        let response = self.source.find(self.cookie.clone()).await?;
-        let response = self.restore_ipv6_members(response)?;
-        let has_members = self.last.as_ref().is_some_and(|last| !last.is_empty());
+    async fn query_source(&mut self) -> Result<LookupResponse, PollError> {
+        let response = self.source.find(self.cookie.clone()).await.map_err(PollError::Failed)?;
+        let response = self.restore_ipv6_members(response).map_err(PollError::Failed)?;
+        let empty = |next| Err(PollError::Empty { next: self.schedule.clamp_interval(next) });
         match &response {
-            // An empty list is an error: a node that should be the only member must still be listed.
-            LookupResponse::Changed { members, .. } if members.is_empty() && has_members => {
-                Err(SwitchError::EmptyList { kind: self.schedule.name.clone() }.to_string())
-            }
+            LookupResponse::Changed { members, next, .. } if members.is_empty() => empty(*next),
+            LookupResponse::Unchanged(next) if self.cookie.is_none() => empty(*next),
             // At startup the node refuses to start instead; later it stays standalone.
             LookupResponse::Changed { members, .. } if self.serving && self.exceeds_standalone(members) => {
-                Err(SwitchError::NotClustered { kind: self.schedule.name.clone() }.to_string())
+                Err(PollError::Failed(
+                    SwitchError::NotClustered { kind: self.schedule.name.clone() }.to_string(),
+                ))
             }
             LookupResponse::Changed { .. } | LookupResponse::Unchanged(_) => Ok(response),
         }
@@ -323,28 +326,11 @@ impl<M: SourceFactory> LookupTask<M> {
         Ok(LookupResponse::Changed { members, cookie, next, lacks_ipv6: true })
     }
 
-    /// Publishes and caches a result of the source, with the voters that it must not drop.
-    fn adopt(&mut self, mut members: Vec<FoundMember>) {
-        let list = self.members.list().load_full();
-        let Some((this, others)) = list.split_first() else { return };
-        let address = |member: &FoundMember| member_address(member, this.port);
-        let kept = voters::kept_voters(others, &members.iter().map(address).collect(), &(self.voters)());
-        self.incomplete = (!kept.is_empty()).then(|| members.clone());
-        members.extend(self.last.iter().flatten().filter(|member| kept.contains(&address(member))).cloned());
-
-        let subject = failure_subject(&self.schedule.name);
-        if kept.is_empty() {
-            self.plugin_failures.record_success(&subject);
-        } else {
-            let error = format!("it omits voters that are up; keeping {}", Vec::from_iter(kept).join(", "));
-            self.plugin_failures.record_failure(self.clock.date(), &subject, "lookup.omits-voters", &error);
-        }
-        // An incomplete result is adopted again at every poll.
-        if self.incomplete.is_none() || self.last.as_ref() != Some(&members) {
-            self.publish(&members);
-            self.save(&members);
-            self.last = Some(members);
-        }
+    /// Publishes and caches a result of the source.
+    fn adopt(&mut self, members: Vec<FoundMember>) {
+        self.publish(&members);
+        self.save(&members);
+        self.last = Some(members);
     }
 
     fn publish(&mut self, members: &[FoundMember]) {
@@ -354,7 +340,7 @@ impl<M: SourceFactory> LookupTask<M> {
             tracing::warn!(node = own_address, "member list does not include this node; adding it");
         }
         self.warned_self_missing = !includes_self;
-        let count = self.members.list().load().len();
+        let count = self.members.count_others(members) + 1;
         tracing::info!(lookup = self.schedule.name, members = count, "member list");
     }
 

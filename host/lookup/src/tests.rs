@@ -146,6 +146,19 @@ async fn startup_without_source_uses_cached_list() {
 }
 
 #[tokio::test]
+async fn empty_result_is_a_failure_that_neither_stops_a_start_nor_replaces_the_cache() {
+    for empty in [|| list(&[], 50), || Ok(LookupResponse::Unchanged(Millis(50)))] {
+        let mut setup = LookupFixture::new([empty(), list(&["n1", "n2"], 50), empty(), empty()]);
+        for expected in [(1, 1), (2, 0), (2, 1), (2, 1)] {
+            setup.members = MemberList::new("n1", 8848);
+            let mut lookup = setup.lookup();
+            assert_eq!(lookup.initial_lookup().await.unwrap(), Duration::from_millis(50));
+            assert_eq!((setup.addresses().len(), lookup.progress.failures()), expected);
+        }
+    }
+}
+
+#[tokio::test]
 async fn startup_without_source_or_cache_fails() {
     let setup = LookupFixture::new([]);
     let error = setup.lookup().initial_lookup().await.unwrap_err().to_string();
@@ -287,6 +300,6 @@ async fn standalone_node_stays_standalone() {
     let mut lookup = setup.lookup();
     lookup.initial_lookup().await.unwrap();
     lookup.serving = true;
-    let error = lookup.poll().await.unwrap_err();
+    let error = lookup.poll().await.unwrap_err().to_string();
     assert!(error.contains("cluster.secret") && setup.addresses() == ["n1"], "{error}");
 }

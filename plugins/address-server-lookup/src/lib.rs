@@ -47,11 +47,6 @@ impl MemberLookup for AddressServer {
         let text = nacos::text(&body);
         let members =
             nacos::members(&text).map_err(|bad| Fault::internal(format!("address server: {bad}")))?;
-        if members.is_empty() && cookie.is_some() {
-            // Nacos also ignores an empty list (`ServerMemberManager.memberChange`).
-            log::warn("address server returned an empty list; keeping the previous members");
-            return Ok(Answer::same(interval));
-        }
         Ok(Answer::members(members, stamp, interval))
     }
 }
@@ -127,8 +122,9 @@ mod tests {
     }
 
     #[test]
-    fn empty_list_is_ignored_after_the_first_list() {
-        assert_eq!(find(Some(b"x"), &FakeSources::new().responds(200, "\n")), Ok(Answer::Unchanged(5000)));
+    fn empty_response_is_an_empty_list() {
+        let answer = find(Some(b"x"), &FakeSources::new().responds(200, "\n"));
+        assert!(matches!(answer, Ok(Answer::Changed(m)) if m.members.is_empty()));
     }
 
     #[test]

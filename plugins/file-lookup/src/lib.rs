@@ -57,12 +57,6 @@ impl MemberLookup for File {
         }
         let text = nacos::text(&content.bytes);
         let members = nacos::members(&text).map_err(|bad| Fault::internal(format!("{name}: {bad}")))?;
-        if members.is_empty() && cookie.is_some() {
-            // An editor may have just truncated the file. Nacos also ignores an empty list
-            // (`ServerMemberManager.memberChange`).
-            log::warn("member file is empty; keeping the previous members");
-            return Ok(Answer::same(interval));
-        }
         Ok(Answer::members(members, content.stamp, interval))
     }
 }
@@ -135,8 +129,9 @@ mod tests {
     }
 
     #[test]
-    fn empty_file_is_ignored_except_on_the_first_poll() {
-        assert_eq!(find(Some("s1"), &conf("\n# nothing\n", "s2")), Ok(Answer::Unchanged(1000)));
-        assert!(matches!(find(None, &conf("", "s2")), Ok(Answer::Changed(m)) if m.members.is_empty()));
+    fn empty_file_is_an_empty_list() {
+        assert!(
+            matches!(find(Some("s1"), &conf("# none", "s2")), Ok(Answer::Changed(m)) if m.members.is_empty())
+        );
     }
 }

@@ -50,7 +50,11 @@ fn member_returns_to_the_list_when_its_address_no_longer_leads_to_this_node() {
     cluster.revive_all();
     eventually(SHORT_TIMEOUT, || {
         let lists = [one, other].map(|node| listed_members(cluster.node(node)));
-        ensure(lists.iter().all(|list| list.len() == 2), || format!("{lists:?}"))
+        // No listed address leads to the other one, so it has the address that the Raft group knows.
+        let recorded = [other, one].map(|node| format!("127.0.0.1:{}", cluster.ports()[node]));
+        let is_merged =
+            lists.iter().zip(&recorded).all(|(list, peer)| list.len() == 3 && list.contains(peer));
+        ensure(is_merged, || format!("{lists:?}"))
     });
 
     cluster.repoint(one, other, other);

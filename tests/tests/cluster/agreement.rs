@@ -2,7 +2,7 @@
 
 use muster_tests::clock::FakeClock;
 use muster_tests::node::binary;
-use muster_tests::observe::{ports, wait_all_list_ports, wait_for_leader};
+use muster_tests::observe::{wait_all_list_ports, wait_for_leader};
 use muster_tests::openapi::OpenApi;
 use muster_tests::wait::{ensure, never};
 use muster_tests::{Cluster, Node, eventually};
@@ -63,36 +63,25 @@ fn instance(service: &str, port: u16) -> String {
 }
 
 #[test]
-fn followers_that_forget_each_other_are_reported_by_the_leader() {
-    let mut cluster = Cluster::start(3);
+fn followers_whose_lookups_omit_each_other_stay_together_and_are_reported() {
+    let mut cluster = Cluster::start_direct(3);
     let leader = wait_for_leader(&cluster, 3);
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
     wait_agreed(&cluster);
-    // A voter is dropped only while it is down.
     cluster.stop(one);
     cluster.write_member_list(one, &[leader, one]);
     cluster.write_member_list(other, &[leader, other]);
-    eventually(DEADLINE, || {
-        let listed = muster_tests::observe::listed_members(cluster.node(other));
-        ensure(listed.len() == 2, || format!("{listed:?}"))
-    });
     cluster.revive(one);
-    for follower in [one, other] {
-        wait_status(cluster.node(follower), |status| {
-            let unlisted = select(&status["findings"], "code", "member-unlisted");
-            unlisted.len() == 1 && !unlisted[0].to_string().contains("raft remove")
-        });
-    }
+    cluster.wait_all_ready();
     for (index, port) in [(leader, 1), (one, 2), (other, 3)] {
         cluster.node(index).post(instance("split", port)).ok();
     }
 
     let node = cluster.node(leader);
-    let status = wait_status(node, |status| {
-        let count = |code| select(&status["findings"], "code", code).len();
-        count("member-list-differs") == 2 && count("instances-differ") > 0
-    });
-    assert_ne!(ports(cluster.node(one), "split"), ports(cluster.node(other), "split"));
+    let status =
+        wait_status(node, |status| select(&status["findings"], "code", "member-list-differs").len() == 2);
+    assert!(!status["findings"].to_string().contains("raft remove"), "{status}");
+    wait_all_list_ports(&cluster, "split", &[1, 2, 3], DEADLINE);
     assert!(node.metric(r#"muster_member_differences{topic="member-list"}"#) > 0.5);
     wait_event(node, "member.diverged");
     let route = "/nacos/v3/admin/muster/overview";
@@ -101,7 +90,6 @@ fn followers_that_forget_each_other_are_reported_by_the_leader() {
     assert_eq!(shown[0]["advice"], select(&status["findings"], "code", "member-list-differs")[0]["do"]);
 
     cluster.grow(3);
-    wait_all_list_ports(&cluster, "split", &[1, 2, 3], DEADLINE);
     wait_agreed(&cluster);
     wait_event(cluster.node(leader), "member.converged");
 }

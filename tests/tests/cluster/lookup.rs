@@ -317,7 +317,7 @@ pub(crate) fn muster(node: &Node, args: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter_that_is_up() {
+fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter() {
     let (members, server) = ([member_config(), member_config(), member_config()], HttpTarget::open(503));
     let addresses = members.clone().map(|(_, address)| address);
     let (_dir, file) = temp_member_file();
@@ -373,9 +373,6 @@ fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter_th
         assert!(nodes.iter().all(|node| listed_members(node).contains(third)));
         let (_, text) = muster(&nodes[1], &["status"]);
         assert!(!text.contains("raft remove"), "{text}");
-        let cause = format!("it omits voters that are up; keeping {third}");
-        ensure(text.contains("the lookup address-server") && text.contains(&cause), || text)
+        ensure(text.contains(&format!("its lookup omits {third} of the Raft group")), || text)
     });
-    nodes[2].stop();
-    wait_members(&nodes[1], &[first, second], Duration::from_secs(60));
 }

@@ -67,6 +67,10 @@ pub struct Peer {
     pub is_withdrawn: bool,
 }
 
+/// The addresses of the other members. An address that the Raft group contributes has the id of its member.
+/// One without an id belongs to the node that is found there.
+pub type MemberEntries = BTreeMap<String, Option<NodeId>>;
+
 /// The other members, by address.
 #[derive(Clone, Debug)]
 pub struct MemberList {
@@ -95,19 +99,26 @@ impl MemberList {
     /// Replaces the addresses and returns whether anything changed. Remaining members keep their state; one
     /// that moved is recognised by its id once reached.
     pub fn set_addresses(&mut self, addresses: &[String]) -> bool {
-        let listed: BTreeSet<&str> =
-            addresses.iter().map(String::as_str).filter(|address| *address != self.address).collect();
-        let before = self.peers.len();
-        self.peers.retain(|address, _| listed.contains(address.as_str()));
-        let mut changed = self.peers.len() != before;
-        for address in listed {
-            if !self.peers.contains_key(address) {
-                changed = true;
-                let new = Peer { state: MemberState::Up, failures: 0, id: None, is_withdrawn: false };
-                self.peers.insert(address.to_owned(), new);
-            }
-        }
-        changed
+        self.set_entries(&addresses.iter().map(|address| (address.clone(), None)).collect())
+    }
+
+    /// Like [`MemberList::set_addresses`], but the state of an entry with an id is that of this member, even
+    /// if it had another address. So the member does not leave the ring for a moment.
+    pub fn set_entries(&mut self, entries: &MemberEntries) -> bool {
+        let others = entries.iter().filter(|(address, _)| **address != self.address);
+        let peers = others.map(|(address, id)| {
+            let here = self.peers.get(address);
+            let known = if id.is_some() {
+                let same = here.into_iter().chain(self.peers.values()).find(|peer| peer.id == *id);
+                same.or_else(|| here.filter(|peer| peer.id.is_none()))
+            } else {
+                here
+            };
+            let new = Peer { state: MemberState::Up, failures: 0, id: None, is_withdrawn: false };
+            (address.clone(), known.cloned().unwrap_or(new))
+        });
+        let peers = peers.collect();
+        std::mem::replace(&mut self.peers, peers) != self.peers
     }
 
     /// Schedules the first reports, once this node is ready.
@@ -308,6 +319,15 @@ mod tests {
         assert_eq!(members.view().ring(NodeId(1)), [NodeId(1)].into());
         members.record_success(moved, NodeId(2), false);
         assert!(members.view().is_serving(NodeId(2)));
+    }
+
+    #[test]
+    fn an_entry_with_an_id_has_the_state_of_that_member() {
+        let mut members = members();
+        members.record_success(B, NodeId(2), false);
+        members.record_success(C, NodeId(9), false);
+        members.set_entries(&[("moved:1".into(), Some(NodeId(2))), (C.into(), Some(NodeId(3)))].into());
+        assert_eq!(members.view().ring(NodeId(1)), [1, 2].map(NodeId).into());
     }
 
     #[test]

@@ -16,12 +16,14 @@ pub mod fitness;
 pub mod lag;
 pub mod ledger;
 pub mod members;
+pub mod merge;
 pub mod message;
 pub mod outbox;
 pub mod owner;
 pub mod quorum;
 pub mod rebalance;
 pub mod record;
+pub mod sole_voter;
 pub mod version;
 pub mod write_failure;
 

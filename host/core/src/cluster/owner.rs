@@ -27,7 +27,7 @@ impl fmt::Debug for NodeId {
 /// The other members as this node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberView {
-    /// Listed members that have been reached; `true` for those that are UP or SUSPICIOUS, and not withdrawn.
+    /// Members that have been reached; `true` for those that are UP or SUSPICIOUS, and not withdrawn.
     pub others: BTreeMap<NodeId, bool>,
     /// The members that are SUSPICIOUS.
     pub suspected: BTreeSet<NodeId>,

@@ -399,11 +399,7 @@ pub(super) async fn start_lookup(
     let plugin_failures = context.plugin_failures.clone();
     let clock = context.clock.clone();
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
-    let store = context.store.clone();
-    let voters =
-        move || store.status().members.iter().filter(|one| one.voter).map(|one| NodeId(one.id)).collect();
-    let mut lookup =
-        LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active).with_voters(voters);
+    let mut lookup = LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active);
     let next = lookup.initial_lookup().await.map_err(muster_lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });

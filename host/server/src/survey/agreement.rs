@@ -120,6 +120,7 @@ impl AgreementMonitor {
         let listed = |(index, member): (usize, Member)| ListedMember {
             id: member.id,
             is_reached: index == 0 || !matches!(member.state, MemberState::Suspicious | MemberState::Down),
+            is_omitted: member.is_omitted,
             address: member.address,
         };
         let raft = store.status();

@@ -130,6 +130,10 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
              groups to keep; save the other's data with `muster raft export`, and start its members with \
              empty data directories"
         }
+        ConnectFailure::SameId | ConnectFailure::Yielded => {
+            "start the node that refuses clients with an empty data directory; to keep its data, see \"A \
+             member of another cluster\" in the manual"
+        }
         ConnectFailure::OlderRelease => {
             "a stopped node opens the data of any earlier release; see \"Upgrades\" in the manual"
         }

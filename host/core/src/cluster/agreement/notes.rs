@@ -38,6 +38,9 @@ pub struct ListedMember {
     pub address: String,
     /// Whether the owner of the list is in contact with it.
     pub is_reached: bool,
+    /// Whether it is another member of the Raft group, which the owner's lookup does not name.
+    #[serde(default)]
+    pub is_omitted: bool,
 }
 
 /// The result of asking one member for its notes.

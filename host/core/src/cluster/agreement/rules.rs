@@ -42,10 +42,17 @@ fn member_lists(responders: &[Responder<'_>]) -> Vec<Observation> {
         let missing = &all - &ids(responder);
         // An entry that it has not reached yet may be any of them.
         let unidentified = responder.notes.members.iter().filter(|listed| listed.id.is_none()).count();
-        (missing.len() > unidentified).then(|| {
-            let detail = format!("its member list lacks {}", names(&missing, responders));
-            Observation::tentative(Topic::MemberList, responder.member, detail)
-        })
+        // Omitting a member that is down is a step of its removal.
+        let omitted = responder.notes.members.iter().filter(|listed| listed.is_omitted && listed.is_reached);
+        let omitted: BTreeSet<NodeId> = omitted.filter_map(|listed| listed.id).collect();
+        let detail = if missing.len() > unidentified {
+            format!("its member list lacks {}", names(&missing, responders))
+        } else if omitted.is_empty() {
+            return None;
+        } else {
+            format!("its lookup omits {} of the Raft group", names(&omitted, responders))
+        };
+        Some(Observation::tentative(Topic::MemberList, responder.member, detail))
     });
     lacking.collect()
 }

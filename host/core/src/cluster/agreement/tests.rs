@@ -7,8 +7,12 @@ const DATE: Millis = Millis(1_800_000_000_000);
 
 /// Returns the notes of a member that reaches the others under addresses of its own.
 fn notes(own: u64) -> MemberNotes {
-    let listed =
-        |id| ListedMember { id: Some(NodeId(id)), address: format!("{own}-to-{id}"), is_reached: true };
+    let listed = |id| ListedMember {
+        id: Some(NodeId(id)),
+        address: format!("{own}-to-{id}"),
+        is_reached: true,
+        is_omitted: false,
+    };
     MemberNotes {
         date: DATE,
         members: [1, 2, 3].map(listed).into(),

@@ -103,6 +103,11 @@ fn removal_is_not_suggested_for_a_member_that_others_reach() {
     let unlisted = compared(reached(), |all| all.as_array_mut().unwrap().truncate(2));
     let down = compared(reached(), |all| mark_down(&mut all[2]));
     let text = assert_findings(&unlisted, &["member-unlisted: 3 at"]) + &assert_findings(&down, &["is DOWN"]);
+    let never_reached = compared(reached(), |all| {
+        mark_down(&mut all[2]);
+        all[2]["id"] = Value::Null;
+    });
+    let text = text + &assert_findings(&never_reached, &["is DOWN"]);
     assert!(!text.contains("raft remove"), "{text}");
 }
 

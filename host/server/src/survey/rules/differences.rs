@@ -29,8 +29,8 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
     let (code, advice) = match topic {
         Topic::MemberList => (
             Code::MemberListDiffers,
-            "give every member the same list, and check that its names resolve correctly on each; \
-             `muster lookup show` has the lists",
+            "make every member's lookup name all members, and check that the names resolve correctly on \
+             each; `muster lookup show` has the lists",
         ),
         Topic::Contact => (
             Code::MemberUnreachable,
@@ -69,7 +69,12 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
         ),
         Topic::Unknown => (Code::MemberUnknown, "check its load, its network and its log"),
     };
-    let verb = if topic.is_observed() { "differs from" } else { "cannot be compared with" };
-    Problem::of_member(code, member, format!("{member} {verb} the others: {detail}"), advice)
+    let summary = match topic {
+        // All members may have the same wrong list.
+        Topic::MemberList => "does not list all members",
+        _ if topic.is_observed() => "differs from the others",
+        _ => "cannot be compared with the others",
+    };
+    Problem::of_member(code, member, format!("{member} {summary}: {detail}"), advice)
         .with_detail(Some(detail))
 }

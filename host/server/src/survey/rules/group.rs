@@ -37,6 +37,7 @@ pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
     Some(Problem::new(Code::NoQuorum, Subject::Quorum { quorum }, findings).with_since(since))
 }
 
+/// Reports the members of the group that have no entry, as when another node has taken their address.
 pub(super) fn problems(survey: &ClusterSurvey) -> Vec<Problem> {
     // A member that was never reached may be in the group under another address.
     if survey.members.iter().any(|member| member.listed.id.is_none()) {

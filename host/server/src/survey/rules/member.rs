@@ -8,6 +8,7 @@ use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
 use muster_cluster::ConnectFailure;
 use muster_core::Millis;
+use muster_core::cluster::NodeId;
 use muster_core::cluster::lag::Lag;
 use muster_core::cluster::write_failure::WriteFailureCause;
 
@@ -55,7 +56,6 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
-    const START: &str = "check its log and start it, with its data directory if that still exists";
     let name = &member.listed.address;
     let reason = member.error.as_deref().unwrap_or("no response");
     if member.is_up {
@@ -74,29 +74,44 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
             .with_since(member.last_report())
             .with_detail(Some(reason));
     }
-    // Only if every member of the group is accounted for, since this one may be listed under another name.
-    let is_another =
-        |voter| survey.members.iter().any(|other| other.listed.address != *name && other.is(voter));
-    let is_outside_group = survey.group().iter().all(is_another);
-    // Removing a member takes a quorum, and is wrong for one that runs.
-    let advice = if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
-        format!("{START}; if it runs, check the network between it and this member")
-    } else if survey.quorum().available && is_outside_group {
-        "it is not in the Raft group: start it with an empty data directory, or remove it from the \
-         member list"
-            .into()
-    } else if survey.quorum().available {
-        let id = member.listed.id.map_or_else(|| "MEMBER".to_owned(), |id| id.0.to_string());
-        format!(
-            "{START}; if it is permanently lost, remove it from the member list and run \
-             `muster raft remove {id}`. If it runs but is cut off, stop it within three minutes, so that its \
-             SDK clients move"
-        )
-    } else {
-        format!("{START}; no member can be removed until there is a quorum again")
-    };
-    Problem::of_member(Code::MemberDown, name, format!("{name} is DOWN: {reason}"), advice)
+    let omitted =
+        if member.listed.is_omitted { "; it is in the Raft group, but the lookup omits it" } else { "" };
+    let what = format!("{name} is DOWN: {reason}{omitted}");
+    Problem::of_member(Code::MemberDown, name, what, down_advice(survey, member))
         .with_since(member.last_report())
+}
+
+fn down_advice(survey: &ClusterSurvey, member: &SurveyedMember) -> String {
+    const START: &str = "check its log and start it, with its data directory if that still exists";
+    let others = || survey.members.iter().filter(|other| other.listed.address != member.listed.address);
+    let unmatched = survey.group().iter().filter(|voter| !others().any(|other| other.is(voter)));
+    // An entry that was never reached may be another name of any member that is not accounted for.
+    let candidates: Vec<NodeId> = match unmatched.clone().find(|voter| member.is(voter)) {
+        Some(voter) => vec![NodeId(voter.id)],
+        None if member.listed.id.is_some() => Vec::new(),
+        None => unmatched.map(|voter| NodeId(voter.id)).collect(),
+    };
+    // Removing a member takes a quorum, and is wrong for one that runs.
+    if candidates.iter().chain(&member.listed.id).any(|id| survey.comparison.reached.contains(id)) {
+        return format!("{START}; if it runs, check the network between it and this member");
+    }
+    if !survey.quorum().available {
+        return format!("{START}; no member can be removed until there is a quorum again");
+    }
+    let id = match candidates.as_slice() {
+        [] => {
+            return "it is not in the Raft group: start it with an empty data directory, or remove it from \
+                    the member list"
+                .into();
+        }
+        [id] => id.to_string(),
+        _ => "MEMBER".to_owned(),
+    };
+    let unlist = if member.listed.is_omitted { "" } else { "remove it from the member list and " };
+    format!(
+        "{START}; if it is permanently lost, {unlist}run `muster raft remove {id}`. If it runs but is cut \
+         off, stop it within three minutes, so that its SDK clients move"
+    )
 }
 
 fn staleness(name: &str, status: &StatusReport) -> Option<Problem> {
