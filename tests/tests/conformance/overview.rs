@@ -77,11 +77,16 @@ fn a_protected_service_has_actual_and_effective_counts_and_is_the_incident() {
     let row = list["services"].as_array().unwrap().iter().find(|row| row["serviceName"] == "stock").unwrap();
     let keys = ["status", "total", "healthy", "effectiveHealthy", "disabled", "protected", "subscribers"];
     assert_eq!(fields(row, &keys), json!(["degraded", 4, 1, 3, 1, true, 2]));
-    assert!(get(node, "services")["services"].as_array().unwrap().contains(row));
-    let at = |address: &str| {
-        get(node, &format!("services?namespaceId={namespace}&address={address}"))["services"].clone()
+    // The other keys include those from the health history, which lags by a moment.
+    let counts = |row: &Value| (fields(row, &["namespaceId", "serviceName"]), fields(row, &keys));
+    let rows = |query: &str| -> Vec<_> {
+        get(node, &format!("services?{query}"))["services"].as_array().unwrap().iter().map(counts).collect()
     };
-    assert_eq!((at("0.9:4"), at("0.9:5")), (json!([row]), json!([])));
+    assert!(rows("").contains(&counts(row)));
+    for (filter, hit, miss) in [("address", "0.9:4", "0.9:5"), ("search", "STOCK", "zone-b")] {
+        let found = [hit, miss].map(|text| rows(&format!("namespaceId={namespace}&{filter}={text}")));
+        assert_eq!(found, [vec![counts(row)], vec![]], "{filter}");
+    }
 
     let detail = get(node, &format!("services/detail?{service}"));
     assert_eq!(column(&detail["instances"], "/healthy"), json!([true, false, false, true]));
