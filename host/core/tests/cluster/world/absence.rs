@@ -108,8 +108,14 @@ impl World {
 
     fn end_doomed_connections(&mut self) {
         for node in 0..self.plan.nodes {
-            self.step(node, |naming, now| naming.retain_connection(now, &connection("doomed", node)));
+            self.close_connection(node, &connection("doomed", node));
         }
+    }
+
+    /// A suspended node has seen no stall, so it does not expect the client to return.
+    fn close_connection(&mut self, node: usize, client: &ClientId) {
+        let is_moving = self.absence.kind != Some(Absence::Suspended);
+        self.step(node, |naming, now| naming.end_connection(now, client, is_moving));
     }
 
     fn set_quorum(&mut self, node: usize, has_quorum: bool) {
@@ -151,7 +157,7 @@ impl World {
             std::mem::take(&mut self.absence.buffered).into_iter().for_each(|event| self.handle(event));
         }
         for (node, client) in closed {
-            self.step(node, |naming, now| naming.retain_connection(now, &client));
+            self.close_connection(node, &client);
         }
     }
 
