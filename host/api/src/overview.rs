@@ -31,7 +31,10 @@ types! {
         /// Including those that are not listed.
         #[serde(default)]
         pub incident_count: usize,
-        /// The problems that neither an incident nor flapping covers; worst first, at most 100.
+        /// Earlier losses are unknown, because all members have started since. Absent after an hour.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub losses_known_since: Option<u64>,
+        /// The problems that no incident, flapping or standby explains; worst first, at most 100.
         #[serde(default)]
         pub other_problems: Vec<Problem>,
         /// Including those that are not listed.
@@ -66,6 +69,9 @@ types! {
         pub incidents: Vec<GroupedIncident>,
         /// Including those that are not listed.
         pub incident_count: usize,
+        /// Earlier losses are unknown, because all members have started since. Absent after an hour.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub losses_known_since: Option<u64>,
         /// The problems of services that no incident covers; worst first, at most 100.
         pub problems: Vec<CodedFinding>,
         /// Including those that are not listed.

@@ -42,7 +42,23 @@ async fn fetch(IncidentArgs { namespace, server, .. }: &IncidentArgs) -> Result<
     if let Some(namespace) = namespace {
         request.namespace_id = Some(namespaces::resolve(server, namespace).await?);
     }
-    Ok(server.call(&request).await?.data)
+    let list = match server.call(&request).await {
+        Ok(response) => response.data,
+        Err(failure) if failure.error.is_unknown_route() => {
+            return Err(Failure::failed(format!(
+                "incidents need a node of 0.7.0 or later; pass an upgraded member with --server ({failure})"
+            )));
+        }
+        Err(failure) => return Err(failure.into()),
+    };
+    if list.incident_count == 0
+        && list.problem_count == 0
+        && let Some(id) = &request.namespace_id
+        && namespaces::missing(server, id).await.is_some()
+    {
+        return Err(Failure::failed(format!("the namespace {id} does not exist, or you may not read it")));
+    }
+    Ok(list)
 }
 
 /// Warns that the problems which only these members know are not shown.
@@ -60,6 +76,9 @@ fn as_text(list: &IncidentList) -> String {
     }
     let unlisted = list.incident_count.saturating_sub(list.incidents.len());
     blocks.extend((unlisted > 0).then(|| format!("And {}.", count(unlisted, "smaller incident"))));
+    if let Some(since) = list.losses_known_since {
+        blocks.push(format!("Losses before {}, when recording began, are not known.", date(since)));
+    }
     if list.problem_count > 0 {
         let mut lines = vec!["Other problems of services:".to_owned()];
         lines.extend(list.problems.iter().map(describe_finding));

@@ -16,7 +16,7 @@ export function CurrentPage(): JSX.Element {
   const session = useSession();
   const page = findPage(useRoute().path);
   const [module, setModule] = useState<{ default: ComponentType } | Error>();
-  const [crash] = useErrorBoundary(reportError);
+  const [crash] = useErrorBoundary((error) => reportError(error));
   useEffect(() => void page?.load().then(setModule, setModule), [page]);
 
   const missing = page?.reads && missingPermission(session, 'read', page.reads);

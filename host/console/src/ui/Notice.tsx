@@ -22,8 +22,20 @@ export function Notice({ tone, icon: Icon = ICONS[tone], action, children }: Pro
   );
 }
 
+type Missing = string | { member: string; code?: string | null };
+
+function wordingOf(missing: Missing): (members: string) => string {
+  const code = typeof missing === 'string' ? undefined : missing.code;
+  if (code === 'older-release') return common.olderMembers;
+  return code === 'incomplete' ? common.partlyAnswered : common.unanswered;
+}
+
 /** Warns that a result lacks the share of some members. */
-export function Unanswered({ members }: { members: (string | { member: string })[] | undefined }): JSX.Element | null {
-  const names = members?.map((missing) => (typeof missing === 'string' ? missing : missing.member));
-  return names?.length ? <Notice tone="warning">{common.unanswered(names.join(', '))}</Notice> : null;
+export function Unanswered({ members }: { members: Missing[] | undefined }): JSX.Element | null {
+  if (!members?.length) return null;
+  const sentences = [...new Set(members.map(wordingOf))].map((wording) => {
+    const alike = members.filter((missing) => wordingOf(missing) === wording);
+    return wording(alike.map((missing) => (typeof missing === 'string' ? missing : missing.member)).join(', '));
+  });
+  return <Notice tone="warning">{sentences.join(' ')}</Notice>;
 }

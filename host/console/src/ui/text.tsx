@@ -68,6 +68,14 @@ export const common = {
     (permission: string) => `Needs the permission: ${permission}`,
     (permission) => `需要权限：${permission}`,
   ),
+  olderMembers: tr(
+    (members: string) => `This may be incomplete: an older release runs on ${members}.`,
+    (members) => `结果可能不完整：${members} 运行的是旧版本。`,
+  ),
+  partlyAnswered: tr(
+    (members: string) => `This may be incomplete: no full response from ${members}.`,
+    (members) => `结果可能不完整：${members} 未返回完整结果。`,
+  ),
   unanswered: tr(
     (members: string) => `This may be incomplete: no response from ${members}.`,
     (members) => `结果可能不完整：${members} 未响应。`,

@@ -208,7 +208,7 @@ impl HealthHistory {
         self.losses.expire(now);
     }
 
-    /// Returns the instances that were lost and not replaced.
+    /// Returns the instances that were lost, and not replaced afterwards.
     pub(crate) fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
         self.losses.iter()
     }
@@ -242,11 +242,15 @@ impl HealthHistory {
     pub(super) fn depart(&mut self, now: Millis, service: &ServiceKey, old: &Instance, lost: Option<Cause>) {
         let service_key = self.service_key(service);
         let key = self.instance_key(service, old);
-        if self.losses.cancel_departure(service_key, key, lost.is_none() || old.check.is_newcomer()) {
+        let may_undo = lost.is_none() || old.check.is_newcomer();
+        let is_replaced = self.losses.cancel_departure(service_key, key, may_undo);
+        if is_replaced && may_undo {
             return;
         }
         let Some(cause) = lost else { return self.losses.vacate(now, service_key) };
-        let mut outage = Outage { is_lost: true, ..self.outage(now, service, old) };
+        let mut outage = Outage { is_lost: true, is_replaced, ..self.outage(now, service, old) };
+        // It counts only where no deployment explains it.
+        outage.is_expected &= !is_replaced;
         let is_own = |transition: &&Transition| transition.instance.as_ref() == Some(&outage.address);
         if old.healthy {
             outage.cause = cause;

@@ -1,8 +1,9 @@
 //! The instances that were lost and not replaced, in bounded memory.
 //!
 //! A deployment adds as many instances as it removes, in either order and often at other addresses. So
-//! arrivals and departures cancel each other, and only a loss that is left over counts. Services and
-//! instances are identified by the hashes of the health history.
+//! arrivals and departures cancel each other. A loss that an earlier arrival cancels is kept and marked,
+//! because that may have been a scale-up. Services and instances are identified by the hashes of the health
+//! history.
 
 use super::outage::Outage;
 use crate::time::Millis;
@@ -76,17 +77,30 @@ impl Losses {
     /// Lets an instance take its own place, or else that of the latest departure, so that a deployment does
     /// not end an earlier loss. Unless it `is_founder` of its service, it may replace a later one.
     pub(super) fn arrive(&mut self, now: Millis, service: u64, instance: u64, is_founder: bool) {
-        if let Some(sequence) = self.sequences.get(&instance) {
-            return self.remove((service, *sequence));
+        let own = self.sequences.get(&instance).map(|sequence| (service, *sequence));
+        if let Some(key) = own {
+            let was_replaced = self.all.get(&key).is_some_and(|loss| loss.outage.is_replaced);
+            self.remove(key);
+            if !was_replaced {
+                return;
+            }
         }
-        let latest = self.all.range((service, 0)..=(service, u64::MAX)).next_back();
+        let of_service = (service, 0)..=(service, u64::MAX);
+        let latest = self.all.range(of_service.clone()).rfind(|(_, loss)| !loss.outage.is_replaced);
         let is_latest = |at: &mut Millis| latest.is_none_or(|(_, loss)| loss.at <= *at);
         if self.turnover.get_mut(&service).and_then(|one| one.vacancies.pop_back_if(is_latest)).is_some() {
             return;
         }
         if let Some((key, _)) = latest {
-            self.remove(*key);
-        } else if !is_founder && let Some(turnover) = self.turnover_mut(service) {
+            return self.remove(*key);
+        }
+        // This either repairs a crash, or is the next step of a deployment.
+        if own.is_none()
+            && let Some((&key, _)) = self.all.range(of_service).next_back()
+        {
+            self.remove(key);
+        }
+        if !is_founder && let Some(turnover) = self.turnover_mut(service) {
             push_bounded(&mut turnover.arrivals, (now, instance));
         }
     }
@@ -111,6 +125,10 @@ impl Losses {
     }
 
     pub(super) fn insert(&mut self, now: Millis, service: u64, instance: u64, outage: Outage) {
+        // Deployments must leave room for other losses.
+        if outage.is_replaced && self.bytes > MAX_LOSS_BYTES / 2 {
+            return;
+        }
         if self.bytes + outage.bytes() > MAX_LOSS_BYTES {
             self.overflowed_at = Some(now);
             return;

@@ -29,7 +29,7 @@ impl From<&Instance> for InstanceAddress {
     }
 }
 
-/// An enabled instance that is unhealthy, or was lost and not replaced.
+/// An enabled instance that is unhealthy, or was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     /// Its service.
@@ -50,6 +50,8 @@ pub struct Outage {
     pub is_lost: bool,
     /// Whether it is new and has yet to work, or its replacement has arrived.
     pub is_expected: bool,
+    /// Whether it was lost after the arrival of an instance that seems to replace it.
+    pub is_replaced: bool,
 }
 
 impl Outage {
@@ -69,6 +71,7 @@ impl Outage {
             cause,
             reason: None,
             is_lost: false,
+            is_replaced: false,
             // Under `--readiness`, a newcomer fails only after its startup period.
             is_expected: instance.check.is_newcomer() && !instance.check.awaits_readiness(),
         }

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
+use std::ops::RangeInclusive;
 
 const LOOK_BACK: Millis = Millis::from_secs(600);
 const MAX_LISTED_CHANGES: usize = 20;
@@ -56,8 +57,8 @@ pub struct PrecedingChange {
 /// The changes before an incident whose objects the caller may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeSearch {
-    /// The latest of each kind and object; at most 20. Newest first, except that those of other services
-    /// and of other namespaces are last.
+    /// The latest of each kind and object, before the first failure and after it; at most 20. Newest first,
+    /// except that those of other services and of other namespaces are last.
     pub changes: Vec<PrecedingChange>,
     /// Including those that are not listed.
     pub count: usize,
@@ -83,13 +84,15 @@ enum Relation {
 }
 
 impl ChangeHistory {
-    /// Returns the changes before `since` that may concern `services`, all of which the caller may read.
+    /// Returns the changes before any of the `failures` that may concern `services`, all of which the caller
+    /// may read. The first failure may be unrelated to the others.
     pub fn before(
         &self,
-        since: Millis,
+        failures: RangeInclusive<Millis>,
         services: &BTreeSet<ServiceKey>,
         may_read: impl Fn(&ResourceRef<'_>) -> bool,
     ) -> ChangeSearch {
+        let (since, end) = failures.into_inner();
         let start = since - LOOK_BACK;
         let namespaces: HashSet<_> = services.iter().map(ServiceKey::namespace).collect();
         let relation = |change: &PrecedingChange| {
@@ -111,19 +114,25 @@ impl ChangeHistory {
                 _ => (is_near && is_readable(ResourceKind::Services)).then_some(Relation::Remote),
             }
         };
-        let recent = self.changes.iter().filter(|change| (start..=since).contains(&change.at));
+        let recent = self.changes.iter().filter(|change| (start..=end).contains(&change.at));
         let mut found: Vec<_> = recent.filter_map(|change| Some((relation(change)?, change))).collect();
         found.sort_by_key(|(relation, change)| (*relation, Reverse(change.at)));
         let mut seen = HashSet::new();
         found.retain(|&(_, change)| {
             // One drain changes all services of its host.
             let object = (&change.namespace_id, &change.group_name, &change.name);
-            seen.insert((change.kind, &change.host, change.host.is_none().then_some(object)))
+            // A rollback must not hide the change that it undoes.
+            seen.insert((
+                change.at <= since,
+                change.kind,
+                &change.host,
+                change.host.is_none().then_some(object),
+            ))
         });
         ChangeSearch {
             changes: found.iter().take(MAX_LISTED_CHANGES).map(|&(_, change)| change.clone()).collect(),
             count: found.len(),
-            complete: self.gaps.iter().all(|(first, last)| *last < start || since < *first),
+            complete: self.gaps.iter().all(|(first, last)| *last < start || end < *first),
         }
     }
 }

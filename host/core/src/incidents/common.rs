@@ -13,7 +13,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 /// A trait that working instances have too stands out only if chance explains it less often than this.
 const MAX_CHANCE: f64 = 0.001;
 /// A host is dead if it has this many failed instances for each working one, which may just be unchecked.
-const DEAD_HOST_RATIO: usize = 4;
+pub(super) const DEAD_HOST_RATIO: usize = 4;
+/// The number of processes on dead hosts that is taken for no deployment.
+pub(super) const MIN_HOST_PROCESSES: usize = 3;
 /// A trait is exclusive if this many failed instances have it for each working one.
 const EXCLUSIVE_RATIO: usize = 10;
 const MAX_METADATA_PAIRS: usize = 3;
@@ -77,7 +79,7 @@ impl<'a> Baseline<'a> {
             for instance in service.working() {
                 baseline.total += 1;
                 *baseline.by_host.entry(&instance.ip).or_default() += 1;
-                if !service.outages.is_empty() {
+                if service.has_failures_or_losses() {
                     let survivors = baseline.survivors.entry(service.snapshot.key.clone()).or_default();
                     survivors.count += 1;
                     for one in traits(&instance.cluster, &instance.metadata) {
@@ -135,16 +137,23 @@ impl<'a> Baseline<'a> {
             hosts.entry(&outage.address.ip).or_default().push(outage);
         }
         hosts.retain(|host, down| self.by_host.get(host).unwrap_or(&0) * DEAD_HOST_RATIO <= down.len());
-        let covered: Vec<_> = hosts.values().flatten().copied().collect();
-        // Where each process has its own address, as in Kubernetes, a dead host says nothing.
-        let are_shared = processes(&covered) * 2 >= hosts.len() * 3;
+        let covered: usize = hosts.values().map(Vec::len).sum();
+        let limit = MAX_CHANCE / (self.by_host.len() + hosts.len()) as f64;
+        // Where a process has its own address, as in Kubernetes, a dead host says nothing.
+        let mut unshared: Vec<_> = hosts.extract_if(.., |_, down| processes(down) == 1).collect();
+        let on_shared: Vec<_> = hosts.values().flatten().copied().collect();
+        let are_shared = processes(&on_shared) > unshared.len();
         let are_few = hosts.len() <= self.by_host.len();
-        if !(are_shared && are_few && is_most(covered.len(), outages.len())) {
+        if !(are_shared && are_few && is_most(covered, outages.len())) {
             // Widespread failures empty some hosts by chance.
-            let limit = MAX_CHANCE / (self.by_host.len() + hosts.len()) as f64;
             let all = outages.len() + self.total;
-            hosts
-                .retain(|_, down| processes(down) > 1 && chance(outages.len(), all, processes(down)) < limit);
+            hosts.retain(|_, down| chance(outages.len(), all, processes(down)) < limit);
+        } else if !unshared.is_empty()
+            && let Some(&(wanted, _)) = self.notable_traits(&on_shared).first()
+        {
+            // Such an address counts only with the trait of the shared hosts, such as their zone.
+            unshared.retain(|(_, down)| down.iter().all(|outage| traits_of(outage).any(|one| one == wanted)));
+            hosts.extend(unshared);
         }
         hosts.into_keys().collect()
     }

@@ -1,8 +1,9 @@
 //! Groups outages by their start and their traits, and leaves out those that a deployment explains.
 
 use super::changes::ChangeSearch;
-use super::common::{Baseline, processes};
+use super::common::{Baseline, MIN_HOST_PROCESSES, processes};
 use super::incident::{AffectedService, Consumers, Incident, MAX_LISTED, count_causes};
+use super::replaced::crashes;
 use super::situation::{ServiceSituation, Situation};
 use crate::check_state::STARTUP_PERIOD;
 use crate::cluster::owner::hash;
@@ -20,8 +21,7 @@ const MAX_GAP: Millis = Millis::from_secs(60);
 const MAX_SERVICE_GAP: Millis = Millis::from_secs(600);
 /// Time that a deployment gets to replace an instance, or to warm one up.
 const SETTLING_TIME: Millis = STARTUP_PERIOD;
-/// The numbers of processes on dead hosts, and in one service cluster, that are taken for no deployment.
-const MIN_HOST_PROCESSES: usize = 3;
+/// The number of processes in one service cluster that is taken for no deployment.
 const MIN_CLUSTER_PROCESSES: usize = 10;
 /// Maximum number of parts with common traits among outages that begin together.
 const MAX_PARTS: usize = 8;
@@ -33,6 +33,8 @@ pub struct Grouping {
     pub incidents: Vec<(Incident, BTreeSet<ServiceKey>)>,
     /// The ids of each service's incidents.
     pub ids: ServiceMap<Vec<String>>,
+    /// The number of losses of each service that count although they seemed to be replaced.
+    pub further_losses: ServiceMap<usize>,
 }
 
 /// Returns the incidents of the visible services. No other service affects the result.
@@ -40,6 +42,11 @@ pub fn group(situation: &Situation, is_visible: impl Fn(&ServiceKey) -> bool) ->
     let services: Vec<_> = situation.services.values().filter(|one| is_visible(&one.snapshot.key)).collect();
     let grouper = Grouper::new(situation, &services);
     let mut outages: Vec<_> = services.iter().flat_map(|service| grouper.steady_outages(service)).collect();
+    let mut further_losses = ServiceMap::<usize>::default();
+    for loss in crashes(&services, MAX_GAP) {
+        *further_losses.entry(loss.service.clone()).or_default() += 1;
+        outages.push(loss);
+    }
     outages.sort_by_key(|outage| (outage.since, &outage.service, &outage.address));
     let waves = outages.chunk_by(|a, b| b.since.since(a.since) <= MAX_GAP);
     let parts = join_within_services(waves.flat_map(|wave| grouper.split(wave)));
@@ -49,7 +56,7 @@ pub fn group(situation: &Situation, is_visible: impl Fn(&ServiceKey) -> bool) ->
     for (incident, services) in &incidents {
         services.iter().for_each(|key| ids.entry(key.clone()).or_default().push(incident.id.clone()));
     }
-    Grouping { incidents, ids }
+    Grouping { incidents, ids, further_losses }
 }
 
 /// Joins successive parts that concern only the same service.
@@ -98,10 +105,13 @@ impl<'a> Grouper<'a> {
         self.situation.now.since(outage.since) >= SETTLING_TIME
     }
 
-    /// Leaves out flapping instances, each of whose failures would be a new incident.
+    /// Leaves out flapping instances, each of whose failures would be a new incident, while another works.
     fn steady_outages(&self, service: &'a ServiceSituation) -> impl Iterator<Item = &'a Outage> {
         let outages = service.outages.iter();
-        outages.filter(move |one| self.has_lasted(one) || !service.flapping.contains_key(&one.address))
+        let is_down = self.baseline.working(&service.snapshot.key) == 0;
+        outages.filter(move |one| {
+            is_down || self.has_lasted(one) || !service.flapping.contains_key(&one.address)
+        })
     }
 
     /// Returns whether no deployment explains an outage. Many providers exit without deregistering.
@@ -127,8 +137,9 @@ impl<'a> Grouper<'a> {
         let mut parts = self.take_parts(&mut rest);
         let certain = rest.iter().filter(|outage| self.is_certain(outage));
         let affected: ServiceKeySet = certain.map(|outage| outage.service.clone()).collect();
-        rest.retain(|outage| affected.contains(&outage.service));
-        parts.push(rest);
+        parts.push(rest.extract_if(.., |outage| affected.contains(&outage.service)).collect());
+        // Those may have hidden what the others have in common.
+        parts.extend(self.take_parts(&mut rest));
         parts
     }
 
@@ -158,6 +169,7 @@ impl<'a> Grouper<'a> {
         let incident = Incident {
             id: format!("{:016x}", hash(name.as_bytes())),
             since: first.since,
+            last_failure: outages.last()?.since,
             since_exact: first.is_exact,
             at_least: self.situation.is_partial || first.since <= self.situation.recorded_since,
             instances: outages.len(),

@@ -25,6 +25,9 @@ pub struct Incident {
     pub since: Millis,
     /// Whether that time is known. Otherwise it may have begun earlier.
     pub since_exact: bool,
+    /// When the last instance stopped working.
+    #[schemars(with = "u64")]
+    pub last_failure: Millis,
     /// Whether further instances may have been lost, because the histories are incomplete.
     pub at_least: bool,
     /// Unhealthy or lost.
@@ -43,7 +46,7 @@ pub struct Incident {
     pub causes: Vec<CauseCount>,
     /// The subscribers of its services.
     pub consumers: Consumers,
-    /// The changes in the ten minutes before it, which need not be its cause.
+    /// The changes from ten minutes before its first failure until its last, which need not be its cause.
     pub before: ChangeSearch,
 }
 

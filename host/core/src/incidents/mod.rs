@@ -9,6 +9,7 @@ mod common;
 mod flapping;
 mod grouping;
 mod incident;
+mod replaced;
 mod situation;
 #[cfg(test)]
 mod tests;

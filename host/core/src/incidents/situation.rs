@@ -3,7 +3,7 @@
 use super::flapping::flapping_instances;
 use crate::audit::{AuditEntry, instance_resource};
 use crate::concern::Concern;
-use crate::events::{HealthHistory, InstanceAddress, Outage, Reason};
+use crate::events::{HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::naming::{ServiceSnapshot, SubscribedApplications};
@@ -38,6 +38,8 @@ pub struct ServiceSituation {
     pub snapshot: Arc<ServiceSnapshot>,
     /// Sorted by address.
     pub outages: Vec<Outage>,
+    /// The losses that an earlier arrival seems to replace. They are not among `outages`.
+    pub replaced: Vec<Outage>,
     /// Its flapping instances.
     pub flapping: BTreeMap<InstanceAddress, Concern>,
     /// The concerns that the probing members report.
@@ -75,6 +77,7 @@ impl ServiceSituation {
         Self {
             snapshot,
             outages: Vec::new(),
+            replaced: Vec::new(),
             flapping: BTreeMap::new(),
             check_concerns: Vec::new(),
             consumers: Vec::new(),
@@ -86,6 +89,11 @@ impl ServiceSituation {
         let mut all = Vec::new();
         self.check_concerns.iter().chain(self.flapping.values()).for_each(|one| one.clone().add_to(&mut all));
         all
+    }
+
+    /// Returns whether it can be part of an incident.
+    pub const fn has_failures_or_losses(&self) -> bool {
+        !self.outages.is_empty() || !self.replaced.is_empty()
     }
 
     pub(super) fn working(&self) -> impl Iterator<Item = &Arc<Instance>> {
@@ -102,12 +110,7 @@ impl ServiceSituation {
 
     fn read_failures<H: Deref<Target = HealthHistory>>(&mut self, now: Millis, history: &impl Fn() -> H) {
         let key = &self.snapshot.key;
-        // A replica beside a working primary is unhealthy by design.
-        let is_working = self.working().next().is_some();
-        let failing = self.snapshot.instances.iter().filter(|instance| {
-            let is_standby = is_working && instance.has_rejected_role();
-            instance.enabled && !instance.healthy && !is_standby
-        });
+        let failing = self.snapshot.instances.iter().filter(|one| one.enabled && !one.healthy);
         self.outages = failing.map(|instance| history().outage(now, key, instance)).collect();
         if self.outages.is_empty() {
             return;
@@ -117,6 +120,25 @@ impl ServiceSituation {
                 transition.explain(&mut self.outages[index]);
             }
         }
+        self.drop_standbys();
+    }
+
+    /// A replica is unhealthy by design. It counts only if nothing else explains why no instance works.
+    fn drop_standbys(&mut self) {
+        let mut outages = std::mem::take(&mut self.outages);
+        let is_standby = |one: &Outage| self.listed(&one.address).is_some_and(|it| it.has_rejected_role());
+        if self.working().next().is_some() || !outages.iter().all(is_standby) {
+            outages.retain(|outage| !is_standby(outage));
+        }
+        self.outages = outages;
+    }
+
+    fn add_replaced(&mut self, mut losses: Vec<Outage>) {
+        losses.append(&mut self.replaced);
+        losses.retain(|one| self.listed(&one.address).is_none() && self.position(&one.address).is_none());
+        losses.sort_by(|a, b| a.address.cmp(&b.address));
+        losses.dedup_by(|a, b| a.address == b.address);
+        self.replaced = losses;
     }
 
     fn add_flapping(&mut self, address: InstanceAddress, concern: Concern) {
@@ -157,6 +179,11 @@ impl Situation {
         self.services.values().flat_map(|service| &service.outages)
     }
 
+    /// Returns the start of the histories, as long as a loss from before it would still be shown.
+    pub fn losses_known_since(&self) -> Option<Millis> {
+        (self.now.since(self.recorded_since) < LOSS_LIFETIME).then_some(self.recorded_since)
+    }
+
     /// Returns the troubles that began `before` another member's history did.
     pub fn recall(&self, before: Millis) -> Recollection {
         let mut outages: Vec<_> = self.outages().filter(|outage| outage.since < before).collect();
@@ -166,10 +193,11 @@ impl Situation {
             let earlier = service.flapping.iter().filter(move |(_, concern)| concern.since < before);
             earlier.map(|(address, concern)| (key.clone(), address.clone(), concern.clone()))
         });
+        let replaced = self.services.values().flat_map(|one| &one.replaced).filter(|one| one.since < before);
         Recollection {
             recorded_since: self.recorded_since,
             is_partial: self.is_partial || outages.get(MAX_RECALLED).is_some_and(|outage| outage.is_lost),
-            outages: outages.into_iter().take(MAX_RECALLED).cloned().collect(),
+            outages: outages.into_iter().chain(replaced).take(MAX_RECALLED).cloned().collect(),
             flapping: flapping.take(MAX_RECALLED).collect(),
         }
     }
@@ -209,8 +237,11 @@ impl Situation {
             let removed = || ServiceSituation::new(Arc::new(ServiceSnapshot::empty(key.clone(), 0)));
             let service = self.services.entry(key.clone()).or_insert_with(removed);
             let mut losses = Vec::new();
+            let mut replaced = Vec::new();
             for outage in outages {
-                if let Some(index) = service.position(&outage.address) {
+                if outage.is_replaced {
+                    replaced.push(outage);
+                } else if let Some(index) = service.position(&outage.address) {
                     let known = &mut service.outages[index];
                     if outage.since < known.since {
                         *known = Outage { is_lost: known.is_lost, ..outage };
@@ -221,6 +252,8 @@ impl Situation {
             }
             service.outages.extend(losses);
             service.outages.sort_by(|a, b| a.address.cmp(&b.address));
+            service.drop_standbys();
+            service.add_replaced(replaced);
         }
     }
 }

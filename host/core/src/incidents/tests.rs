@@ -6,6 +6,7 @@ use crate::audit::{AuditEntry, health_transition};
 use crate::check_state::{Coverage, Newcomer};
 use crate::cluster::owner::mix;
 use crate::events::{HealthHistory, LOSS_LIFETIME, Reason, ServiceTracker, ServiceUpdate};
+use crate::facts::KEY_REJECTED_ROLE;
 use crate::instance::Cause;
 use crate::naming::ServiceSnapshot;
 use crate::{Instance, Metadata, Millis, ServiceKey};
@@ -61,6 +62,32 @@ impl Night {
         night.restart();
         night.run(900);
         night
+    }
+
+    fn empty() -> Self {
+        let services = vec![BTreeMap::new(); SERVICES];
+        let mut night = Self { services, now: Millis::from_secs(1_000_000), ..Self::default() };
+        night.restart();
+        night
+    }
+
+    /// Adds an instance of each of the `services` on each of the `hosts`, and returns services and ports.
+    fn add(&mut self, services: &[usize], hosts: &[&str], zone: &str, release: &str) -> Vec<(usize, u16)> {
+        let mut added = Vec::new();
+        for &service in services {
+            for &host in hosts {
+                let new = Instance { ip: host.into(), ..self.instance(zone, release) };
+                added.push((service, new.port));
+                self.apply(service, Step::Put(new));
+            }
+        }
+        added
+    }
+
+    fn apply_all(&mut self, instances: &[(usize, u16)], step: fn(u16) -> Step) {
+        for &(service, port) in instances {
+            self.apply(service, step(port));
+        }
     }
 
     fn below(&mut self, limit: u64) -> u64 {
@@ -293,9 +320,9 @@ fn shared_configuration_claims_no_trait_and_follows_its_publish() {
         let mut history = ChangeHistory { changes, gaps: vec![(Millis(0), start.shifted(-800_000))] };
         let (incident, services) = group(&night.situation(), |_| true).incidents.remove(0);
         let may_read = |object: &ResourceRef<'_>| object.namespace == "prod";
-        assert_eq!(history.before(incident.since, &services, may_read), expected);
+        assert_eq!(history.before(incident.since..=incident.last_failure, &services, may_read), expected);
         history.gaps.push((start, start));
-        assert!(!history.before(incident.since, &services, may_read).complete);
+        assert!(!history.before(incident.since..=incident.last_failure, &services, may_read).complete);
     }
 }
 
@@ -420,4 +447,139 @@ fn losses_beyond_the_limit_are_a_lower_bound() {
     night.tracker.observe(night.now, (&key(0), &update), |_| None, &mut night.history);
     let incident = night.incidents().remove(0);
     assert!(incident.at_least && (20_000..30_000).contains(&incident.lost), "{incident:?}");
+}
+
+#[test]
+fn flapping_service_without_a_working_instance_is_an_incident() {
+    let mut night = Night::empty();
+    night.add(&[0], &["a1"], "zone-a", "1");
+    let healthy = night.instances(0).remove(0);
+    for _ in 0..4 {
+        night.apply(0, Step::Put(healthy.clone()));
+        night.run(12);
+        night.apply(0, Step::Fail(healthy.port));
+        night.run(12);
+        assert_eq!(night.headlines(), ["1"]);
+    }
+    assert_eq!(night.situation().services[&key(0)].flapping.len(), 1);
+}
+
+#[test]
+fn earlier_stray_failure_does_not_hide_a_publish() {
+    let mut night = Night::empty();
+    let stray = night.add(&[0], &["a1"], "zone-a", "1");
+    let others = night.add(&[1], &["a2", "a3", "a4"], "zone-a", "1");
+    night.run(60);
+    night.apply_all(&stray, Step::Fail);
+    night.run(36);
+    let at = night.now;
+    night.run(5);
+    night.apply_all(&others, Step::Fail);
+    let publish = PrecedingChange {
+        at,
+        kind: ChangeKind::ConfigPublished,
+        namespace_id: "prod".into(),
+        group_name: "G".into(),
+        name: "shared-db.yaml".into(),
+        host: None,
+        author: None,
+    };
+    let history = ChangeHistory { changes: vec![publish], gaps: vec![(at, at)] };
+    let (incident, services) = group(&night.situation(), |_| true).incidents.remove(0);
+    let found = history.before(incident.since..=incident.last_failure, &services, |_| true);
+    assert_eq!((incident.instances, found.count, found.complete), (4, 1, false));
+}
+
+#[test]
+fn zone_or_shared_hosts_that_die_after_a_scale_up_are_an_incident_until_replaced() {
+    for (services, zone, headline) in [
+        (vec![0, 1, 2, 3], "zone-b", "12 a1 a2 a3 zone-a"),
+        (vec![0, 1, 2, 3], "zone-a", "12 a1 a2 a3"),
+        (vec![0], "zone-b", "3 zone-a"),
+    ] {
+        let mut night = Night::empty();
+        let old = night.add(&services, &["a1", "a2", "a3"], "zone-a", "1");
+        night.run(60);
+        night.add(&services, &["b1", "b2", "b3"], zone, "1");
+        night.run(20);
+        night.apply_all(&old, Step::Lose);
+        night.run(130);
+        assert_eq!(night.headlines(), [headline]);
+        night.add(&services, &["c1", "c2", "c3"], zone, "1");
+        assert_eq!(night.incidents(), []);
+    }
+}
+
+#[test]
+fn replaced_losses_count_only_if_their_service_dies_with_them() {
+    for (pause, headline) in [(1, "6"), (200, "3")] {
+        let mut night = Night::empty();
+        night.add(&[1], &["c1", "c2"], "zone-a", "1");
+        let old = night.add(&[0], &["a1", "a2", "a3"], "zone-a", "1");
+        night.run(60);
+        let new = night.add(&[0], &["a4", "a5", "a6"], "zone-a", "1");
+        night.run(15);
+        night.apply_all(&old, Step::Lose);
+        night.run(pause);
+        assert_eq!(night.incidents(), []);
+        night.apply_all(&new, Step::Lose);
+        assert_eq!(night.headlines(), [headline]);
+    }
+}
+
+#[test]
+fn own_address_joins_dead_hosts_only_in_their_zone() {
+    let mut night = Night::empty();
+    night.add(&[0, 1, 2, 3, 4], &["a1", "a2", "a3"], "zone-a", "1");
+    let mut zone = night.add(&[0, 1, 2, 3, 4], &["b1", "b2", "b3"], "zone-b", "1");
+    zone.extend(night.add(&[0], &["b4"], "zone-b", "1"));
+    night.add(&[5], &["p1", "p2", "p3", "p4", "p5"], "DEFAULT", "1");
+    let bad = night.add(&[5], &["p6", "p7", "p8"], "DEFAULT", "2");
+    night.run(60);
+    night.apply_all(&zone, Step::Lose);
+    night.apply_all(&bad, Step::Fail);
+    assert_eq!(night.headlines(), ["16 b1 b2 b3 b4 zone-b", "3 version=2"]);
+}
+
+#[test]
+fn stray_failures_do_not_hide_a_small_zone() {
+    for hosts in [["s1", "s2"], ["a1", "a2"]] {
+        let mut night = Night::empty();
+        night.add(&[0, 1], &["a1", "a2", "a3"], "zone-a", "1");
+        let zone = night.add(&[0, 1], &["b1", "b2", "b3"], "zone-b", "1");
+        let strays = night.add(&[2], &hosts, "DEFAULT", "1");
+        night.run(60);
+        night.apply_all(&zone, Step::Lose);
+        for ((service, port), count) in strays.into_iter().zip(["1", "2"]) {
+            night.apply(service, Step::Fail(port));
+            assert_eq!(night.headlines(), ["6 b1 b2 b3 zone-b", count]);
+        }
+    }
+}
+
+#[test]
+fn dead_primary_is_an_incident_without_its_replicas() {
+    for exit in [Step::Fail(1), Step::Lose(1)] {
+        let mut night = Night::empty();
+        night.add(&[0], &["a1", "a2", "a3"], "zone-a", "1");
+        for replica in night.instances(0).into_iter().skip(1) {
+            let metadata = std::iter::once((KEY_REJECTED_ROLE, "replica")).collect();
+            night.apply(0, Step::Put(Instance { healthy: false, metadata, ..replica }));
+        }
+        night.run(200);
+        assert_eq!(night.incidents(), []);
+        night.apply(0, exit);
+        assert_eq!(night.headlines(), ["1"]);
+        assert_eq!(night.incidents()[0].since, night.now);
+    }
+}
+
+#[test]
+fn earlier_losses_are_unknown_for_an_hour_after_a_start() {
+    let mut night = Night::empty();
+    let start = night.now;
+    night.run(3_599);
+    assert_eq!(night.situation().losses_known_since(), Some(start));
+    night.run(1);
+    assert_eq!(night.situation().losses_known_since(), None);
 }

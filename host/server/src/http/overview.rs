@@ -72,6 +72,7 @@ async fn incidents(call: &Call<'_>, request: ListIncidents) -> Result<IncidentLi
         time: call.app.surveyor.clock.date().0,
         incidents: found.incidents,
         incident_count: found.incident_count,
+        losses_known_since: found.losses_known_since,
         problem_count: others.clone().count(),
         problems: others.take(MAX_PROBLEMS).flat_map(coded_findings).collect(),
         missing_members: missing_members(found.missing),
@@ -83,7 +84,14 @@ async fn overview(call: &Call<'_>, request: GetOverview) -> Result<Overview, Api
     let naming = call.with_state(&*call.app.services);
     let (survey, found) =
         tokio::join!(call.app.surveyor.survey(View::Overview), examine_services(call, None));
-    let ServiceFindings { incidents, incident_count, problems: of_services, totals, mut missing } = found?;
+    let ServiceFindings {
+        incidents,
+        incident_count,
+        losses_known_since,
+        problems: of_services,
+        totals,
+        mut missing,
+    } = found?;
 
     let namespace = request.namespace_id.as_deref();
     let (problems, stale_listeners) = problems(call, namespace, &survey, of_services);
@@ -108,6 +116,7 @@ async fn overview(call: &Call<'_>, request: GetOverview) -> Result<Overview, Api
     Ok(Overview {
         incidents,
         incident_count,
+        losses_known_since,
         other_problem_count: others.clone().count(),
         other_problems: others.take(MAX_PROBLEMS).cloned().map(Into::into).collect(),
         time: call.app.surveyor.clock.date().0,

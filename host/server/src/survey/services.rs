@@ -25,6 +25,7 @@ pub(crate) struct ServiceFindings {
     /// The largest ones.
     pub(crate) incidents: Vec<Incident>,
     pub(crate) incident_count: usize,
+    pub(crate) losses_known_since: Option<u64>,
     /// Worst first.
     pub(crate) problems: Vec<Problem>,
     pub(crate) totals: ServiceTotals,
@@ -38,7 +39,7 @@ pub(crate) async fn examine(
     changes: &RecentChanges,
     only: Option<ServiceKey>,
 ) -> Result<ServiceFindings, ApiError> {
-    let Aggregated { value: VisibleServices { mut summaries, grouping, lost }, missing } =
+    let Aggregated { value: VisibleServices { mut summaries, grouping, lost, losses_known_since }, missing } =
         survey::services(call).await?;
     let changes =
         if grouping.incidents.is_empty() { Arc::default() } else { changes.history(&call.app.clock).await? };
@@ -46,13 +47,18 @@ pub(crate) async fn examine(
     let principal = call.principal.clone();
     let events = events.clone();
     let compute = move || {
-        let mut found = ServiceFindings { missing, totals: totals(&summaries, lost), ..Default::default() };
+        let mut found = ServiceFindings {
+            losses_known_since: losses_known_since.map(|since| since.0),
+            missing,
+            totals: totals(&summaries, lost),
+            ..Default::default()
+        };
         summaries.retain(|service| only.as_ref().is_none_or(|key| *key == service.name.0));
         for service in &summaries {
             let problems = rules::of_service(service, || since(&events, service));
-            if service.lost > 0 || !problems.is_empty() {
+            if service.lost > 0 || !problems.iter().all(Problem::is_intended) {
                 found.totals.troubled += 1;
-            } else if service.health.status == ServiceStatus::Healthy {
+            } else if service.health.status != ServiceStatus::Empty {
                 found.totals.untroubled += 1;
             }
             found.problems.extend(problems);
@@ -62,8 +68,9 @@ pub(crate) async fn examine(
         let selected = all.filter(|(_, services)| only.as_ref().is_none_or(|key| services.contains(key)));
         found.incident_count = selected.clone().count();
         for (incident, services) in selected.take(MAX_INCIDENTS) {
+            let failures = incident.since..=incident.last_failure;
             let mut before =
-                changes.before(incident.since, services, |object| principal.allows(Action::Read, object));
+                changes.before(failures, services, |object| principal.allows(Action::Read, object));
             before.complete &= has_all_changes && incident.since_exact;
             found.incidents.push(Incident { before, ..incident.clone() });
         }

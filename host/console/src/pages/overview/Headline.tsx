@@ -3,7 +3,7 @@ import type { Schemas } from '../../api/client';
 import { useNamespaceName } from '../../api/namespaces';
 import { incidents } from '../../health/incidentText';
 import { describeProblem } from '../../health/problems';
-import { dotted, duration } from '../../lib/format';
+import { clock, dotted, duration } from '../../lib/format';
 import { Button } from '../../ui/Button';
 import { Heading } from '../../ui/Heading';
 import { incidentTone } from './Incident';
@@ -31,10 +31,11 @@ function calmTitle(overview: Overview): string {
 }
 
 export function Headline({ overview }: { overview: Overview }): JSX.Element {
-  const { otherProblems, services, missingMembers, time } = overview;
+  const { otherProblems, services, missingMembers, time, lossesKnownSince } = overview;
   const nameOf = useNamespaceName();
   const isComplete = !missingMembers?.length;
   const rest = isComplete && !!services?.untroubled && t.rest(services.untroubled, services.total);
+  const caveat = !!services && !!lossesKnownSince && t.unknownLosses(clock(lossesKnownSince));
   const incident = headlineIncident(overview);
   if (incident) {
     const only = incident.serviceCount === 1 && incident.services[0];
@@ -42,6 +43,7 @@ export function Headline({ overview }: { overview: Overview }): JSX.Element {
       t.duration(duration(time - incident.since), incident.sinceExact),
       only && t.inNamespace(nameOf(only.namespaceId)),
       !incident.atLeast && rest,
+      caveat,
     );
     return <Heading tone={incidentTone(incident)} title={incidents.title(incident)} subtitle={subtitle} />;
   }
@@ -49,7 +51,8 @@ export function Headline({ overview }: { overview: Overview }): JSX.Element {
   if (!worst) {
     const hasLosses = !!services?.lostInstances;
     const tone = isComplete && !hasLosses ? 'good' : 'accent';
-    return <Heading tone={tone} title={calmTitle(overview)} subtitle={hasLosses && dotted(t.mayBeDeployment, rest)} />;
+    const subtitle = dotted(hasLosses && t.mayBeDeployment, hasLosses && rest, caveat);
+    return <Heading tone={tone} title={calmTitle(overview)} subtitle={subtitle} />;
   }
   const { title, tone, href, detail } = describeProblem(worst);
   const service = 'service' in worst && worst.service;
@@ -58,6 +61,7 @@ export function Headline({ overview }: { overview: Overview }): JSX.Element {
     service && t.inNamespace(nameOf(service.namespaceId)),
     detail,
     service && rest,
+    caveat,
   );
   return (
     <Heading tone={tone} title={title} subtitle={subtitle}>

@@ -8,16 +8,19 @@ import { ProblemList } from '../../health/ProblemList';
 import { useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
-import { Unanswered } from '../../ui/Notice';
+import { Notice, Unanswered } from '../../ui/Notice';
 import { ChangedServices } from './ChangedServices';
 import { Headline, headlineIncident, isEmpty } from './Headline';
 import { Incident } from './Incident';
 import { NextSteps } from './NextSteps';
 import { OtherIncidents } from './OtherIncidents';
+import { lacksIncidents, withAllFields } from './previousRelease';
 import { RecentActivity } from './RecentActivity';
 import { Totals } from './Totals';
+import { t } from './text';
 
-function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
+function Content({ response }: { response: Schemas['Overview'] }): JSX.Element {
+  const overview = withAllFields(response);
   const { incidents, otherProblems, otherProblemCount, services } = overview;
   const incident = headlineIncident(overview);
   const inHeadline = incident ? 0 : 1;
@@ -25,6 +28,7 @@ function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   return (
     <>
       <Headline overview={overview} />
+      {lacksIncidents(response) && <Notice tone="warning">{t.olderMember}</Notice>}
       <Unanswered members={overview.missingMembers} />
       {incident && (
         <Card flush>
@@ -55,7 +59,7 @@ function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
 export function Overview(): JSX.Element {
   return (
     <Page title={pageTitles.overview} namespaced>
-      <Async query={useOverview(useNamespace())}>{(overview) => <Content overview={overview} />}</Async>
+      <Async query={useOverview(useNamespace())}>{(response) => <Content response={response} />}</Async>
     </Page>
   );
 }

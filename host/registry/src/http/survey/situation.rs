@@ -7,7 +7,7 @@ use crate::http::error::ApiError;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
 use muster_core::audit::AuditLogKind;
 use muster_core::events::HealthHistory;
-use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, Situation};
+use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
 use muster_core::{Millis, ServiceKey};
 use muster_raft::Store;
 use parking_lot::{Mutex, RwLock};
@@ -86,7 +86,7 @@ impl Survey {
 
     /// Returns the incidents of the visible services. Blocks while those of any reader are computed.
     pub(super) fn grouping(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Arc<Grouping> {
-        if self.situation.outages().next().is_none() {
+        if !self.situation.services.values().any(ServiceSituation::has_failures_or_losses) {
             return Arc::default();
         }
         let visibility: Vec<_> = self.situation.services.keys().map(&is_visible).collect();
@@ -114,7 +114,7 @@ async fn observe(app: &NamingApi) -> Result<Arc<Observation>, ApiError> {
     let read = observer(app);
     let compute = move || {
         let mut situation = read();
-        situation.services.retain(|_, one| !one.outages.is_empty() || !one.flapping.is_empty());
+        situation.services.retain(|_, one| one.has_failures_or_losses() || !one.flapping.is_empty());
         situation.services.shrink_to_fit();
         let mut affected: Vec<_> = situation.services.keys().cloned().collect();
         affected.sort();

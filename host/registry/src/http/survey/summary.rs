@@ -13,7 +13,7 @@ use muster_core::health::CheckRules;
 use muster_core::incidents::{Grouping, ServiceSituation, count_causes};
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::{Protection, ServiceSnapshot};
-use muster_core::{Metadata, ServiceKey};
+use muster_core::{Metadata, Millis, ServiceKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,6 +25,8 @@ pub struct VisibleServices {
     pub grouping: Arc<Grouping>,
     /// The number of lost instances, including those of services that no longer exist.
     pub lost: usize,
+    /// The time before which losses are unknown, if it is recent.
+    pub losses_known_since: Option<Millis>,
 }
 
 pub(crate) fn of(
@@ -44,6 +46,7 @@ pub(crate) fn of(
         subscribers: counts.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
         lost: outages.iter().filter(|outage| outage.is_lost).count(),
+        standbys: snapshot.instances.iter().filter(|one| one.enabled && one.has_rejected_role()).count(),
         since: oldest.filter(|outage| outage.is_exact).map(|outage| outage.since.0),
         cause: count_causes(outages).into_iter().next(),
         concerns: concerns.unwrap_or_default(),
@@ -113,13 +116,18 @@ pub async fn services(call: &Call<'_>) -> Result<Aggregated<VisibleServices>, Ap
         for namespace in namespace.clone().map_or_else(|| published.namespaces(), |one| [one].into()) {
             let keys = published.index(&namespace).all;
             let visible = keys.iter().filter(|key| is_visible(key)).filter_map(|key| published.get(key));
-            summaries.extend(visible.filter(|one| is_selected(&one.snapshot)).map(|one| ServiceSummary {
-                incidents: grouping.ids.get(&one.snapshot.key).cloned().unwrap_or_default(),
-                ..of(&one.snapshot, protection, &rules, &counts, &survey)
+            summaries.extend(visible.filter(|one| is_selected(&one.snapshot)).map(|one| {
+                let key = &one.snapshot.key;
+                let mut summary = of(&one.snapshot, protection, &rules, &counts, &survey);
+                summary.incidents = grouping.ids.get(key).cloned().unwrap_or_default();
+                summary.lost += grouping.further_losses.get(key).copied().unwrap_or(0);
+                summary
             }));
         }
         let lost = survey.situation.outages().filter(|one| one.is_lost && is_visible(&one.service)).count();
-        VisibleServices { summaries, grouping, lost }
+        let lost = lost + grouping.further_losses.values().sum::<usize>();
+        let losses_known_since = survey.situation.losses_known_since();
+        VisibleServices { summaries, grouping, lost, losses_known_since }
     };
     Ok(Aggregated { value: offload(call, summarize).await?, missing })
 }
