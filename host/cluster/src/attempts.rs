@@ -33,6 +33,15 @@ pub enum ConnectFailure {
     /// The node there, or this one, is a sole voter that has yielded.
     #[error("one of the two has data of its own, and has yielded to another node")]
     Yielded,
+    /// The node there, or this one, is an empty sole voter, and the other has no group.
+    #[error("the only voter has no data, and admits no node until all that it lists have answered")]
+    AwaitsMembers,
+    /// A node without a group has the address of a member that the lookup omits.
+    #[error("it runs with an empty data directory, but the lookup does not name it")]
+    Unlisted,
+    /// This node has moved or is a copy, and knows the address only from its Raft group.
+    #[error("the lookup does not name it, and the Raft group knows this node under another address")]
+    UnconfirmedMove,
     /// Its release is older than the previous one.
     #[error(
         "it is refused, because it runs a release older than {PREVIOUS_RELEASE}: upgrade all members to \
@@ -65,6 +74,9 @@ impl ConnectFailure {
             Self::OlderRelease => Some(Standing::Fit),
             Self::SameId
             | Self::Yielded
+            | Self::AwaitsMembers
+            | Self::Unlisted
+            | Self::UnconfirmedMove
             | Self::WrongNode
             | Self::Outdated
             | Self::Copy

@@ -61,13 +61,23 @@ impl ClusterHub {
 
     /// Finds out which node `address` leads to, and keeps the connection if that member has none.
     async fn open(self: &Arc<Self>, address: &str) -> Result<(), DialError> {
+        let is_unlisted_dial = !self.options().members.is_listed(address);
+        if is_unlisted_dial && self.has_unrecorded_address() {
+            return Err(ConnectFailure::UnconfirmedMove.into());
+        }
         let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
-        let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out).flatten();
+        let session = timeout(CONNECT_TIMEOUT, self.connect(address, is_unlisted_dial))
+            .await
+            .map_err(timed_out)
+            .flatten();
         self.record_contact(address, session.as_ref().ok().map(|session| &session.0));
         let session = session?;
         let hello = session.0.clone();
-        if !self.options().members.is_listed(address) && !self.is_in_group(NodeId(hello.id)) {
-            return Err(DialError::other("another node has this address, and the lookup does not name it"));
+        if is_unlisted_dial && !self.is_in_group(NodeId(hello.id)) {
+            return Err(match hello.group() {
+                None => ConnectFailure::Unlisted.into(),
+                Some(_) => DialError::other("another node has this address, and the lookup does not name it"),
+            });
         }
         if self.has_replaced_this_group(&hello) {
             self.store().on_rejected(hello.id, IdentityRejection::Outdated);
@@ -79,7 +89,7 @@ impl ClusterHub {
             return Err(ConnectFailure::SameId.into());
         }
         if !is_own_id && !self.is_connected(&hello) {
-            self.verify_session(session, self.options().id).await?;
+            self.verify_session(session, self.options().id, is_unlisted_dial).await?;
             self.state().attempts.entry(address.to_owned()).or_default().record_connection(Instant::now());
         }
         if self.belongs_to_another_member(address, &hello) {
@@ -142,7 +152,7 @@ impl ClusterHub {
     }
 
     /// Connects and performs the handshake. The peer may know only one of this node's secrets.
-    async fn connect(&self, address: &str) -> Result<Session, DialError> {
+    async fn connect(&self, address: &str, is_unlisted_dial: bool) -> Result<Session, DialError> {
         let (host, port) = address.rsplit_once(':').ok_or_else(|| DialError::other("address has no port"))?;
         let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(PORT_OFFSET));
         let port =
@@ -153,7 +163,8 @@ impl ClusterHub {
         for (position, key) in self.options().psk.keys_from(first) {
             let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
             stream.set_nodelay(true).map_err(DialError::other)?;
-            let hello = self.hello().await.map_err(DialError::Other)?;
+            let mut hello = self.hello().await.map_err(DialError::Other)?;
+            hello.is_unlisted_dial = is_unlisted_dial;
             match secure::initiate(stream, key, &hello).await {
                 Ok(session) => {
                     self.state().attempts.entry(address.to_owned()).or_default().key = position;
@@ -252,7 +263,7 @@ impl ClusterHub {
             Ok(Ok(session)) if session.0.id == self.options().id.0 => return,
             Ok(Ok(session)) => {
                 let hello = session.0.clone();
-                match self.verify_session(session, NodeId(hello.id)).await {
+                match self.verify_session(session, NodeId(hello.id), false).await {
                     // A connected member closes the connection once it has seen where the address leads.
                     Err(_) if self.is_connected(&hello) => return,
                     registered => registered.map_err(|error| error.to_string()),
@@ -281,6 +292,13 @@ impl ClusterHub {
                 "{address} is not in the member list, so this node does not join its Raft group"
             ));
         }
+        if !self.is_vouched_for(&session.0) && !self.is_connected(&session.0) {
+            let address = &session.0.address;
+            return Err(format!(
+                "{address} is in neither the member list nor the Raft group, and may run on a copy of a \
+                 member's data directory; if the member has moved there, add the address to the member list"
+            ));
+        }
         Ok(session)
     }
 
@@ -288,11 +306,18 @@ impl ClusterHub {
     ///
     /// Each side reports the outcome in its first encrypted message, which only the real peer can have
     /// produced.
-    async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<(), DialError> {
+    async fn verify_session(
+        self: &Arc<Self>,
+        session: Session,
+        initiator: NodeId,
+        is_unlisted_dial: bool,
+    ) -> Result<(), DialError> {
         let (hello, mut reader, mut writer) = session;
         let claim = hello.claim.as_ref().filter(|claim| claim.level >= Some(MIN_COMMAND_LEVEL));
         let claim = claim.ok_or(ConnectFailure::OlderRelease)?;
-        self.ensure_sole_voter_serves(&hello)?;
+        self.ensure_sole_voter_serves(&hello).await?;
+        // Verifying a claim records it, so the peer must first have accepted this node's address.
+        let early_message = if is_unlisted_dial { Some(read_outcome(&mut reader).await?) } else { None };
         let (first_frame, verified) = match self.store().verify_peer(claim).await {
             Ok(peer_guard) => (MemberFrame::KeepAlive, Ok(peer_guard)),
             Err(IdentityError::Refused(rejection)) => {
@@ -304,10 +329,10 @@ impl ClusterHub {
         let first_frame = serde_json::to_vec(&first_frame).map_err(DialError::other)?;
         writer.write(&first_frame).await.map_err(DialError::other)?;
         let peer_guard = verified?;
-        let message = timeout(VERIFY_TIMEOUT, reader.read())
-            .await
-            .map_err(|_| DialError::other("timed out waiting for the peer's first message"))?;
-        let message = message.map_err(DialError::other)?;
+        let message = match early_message {
+            Some(message) => message,
+            None => read_outcome(&mut reader).await?,
+        };
         if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
             self.store().on_rejected(hello.id, rejection);
             // Only a new connection can clear the refusal, and none is opened while one exists.
@@ -351,4 +376,10 @@ impl ClusterHub {
             let _ = hub.replication().on_connected(link.id).await;
         });
     }
+}
+
+/// Reads the message in which the peer accepts or refuses this node's identity claim.
+async fn read_outcome(reader: &mut SessionReader) -> Result<Vec<u8>, DialError> {
+    let timed_out = |_| DialError::other("timed out waiting for the peer's first message");
+    timeout(VERIFY_TIMEOUT, reader.read()).await.map_err(timed_out)?.map_err(DialError::other)
 }

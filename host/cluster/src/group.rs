@@ -19,6 +19,8 @@ use tokio::time::sleep;
 
 /// Interval between membership checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The key of [`raft_info`] in `extendInfo`.
+const RAFT_INFO: &str = "raftMetaData";
 /// Nacos's Raft group names, shown in its console. Muster has one log for all of them. Source: Nacos naming
 /// `Constants`.
 const NACOS_GROUPS: [&str; 4] = [
@@ -44,6 +46,13 @@ pub fn raft_info(status: &RaftStatus) -> serde_json::Value {
     let groups: BTreeMap<&str, serde_json::Value> =
         NACOS_GROUPS.into_iter().map(|name| (name, group.clone())).collect();
     serde_json::json!({"metaDataMap": groups})
+}
+
+/// Returns the addresses in the [`raft_info`] of another member.
+pub(super) fn reported_raft_addresses(report: &StatusReport) -> Vec<&str> {
+    let info = report.info.get(RAFT_INFO);
+    let members = info.and_then(|info| info["metaDataMap"][NACOS_GROUPS[0]]["raftGroupMember"].as_array());
+    members.into_iter().flatten().filter_map(serde_json::Value::as_str).collect()
 }
 
 /// The next membership change to make.
@@ -179,7 +188,7 @@ impl ClusterHub {
         let mut disconnected = BTreeSet::new();
         loop {
             let status = self.store().status();
-            self.options().members.set_info("raftMetaData", raft_info(&status));
+            self.options().members.set_info(RAFT_INFO, raft_info(&status));
             let mut snapshot = self.membership_snapshot(&status);
             self.exclude_removed_members(&mut snapshot, &mut disconnected).await;
             let defect = self.store().fitness().defect;
@@ -187,7 +196,7 @@ impl ClusterHub {
             match &snapshot.next_action() {
                 MembershipAction::Nothing => {}
                 // An outsider would take an empty node that is meant for the cluster into its own group.
-                MembershipAction::Admit(..) if may_be_outsider => {}
+                MembershipAction::Admit(..) if may_be_outsider || self.awaits_members().await => {}
                 // The store records a sole voter's address at the start, and fails beside another change.
                 MembershipAction::Move(_) if defect == Some(Defect::Starting) && self.is_sole_voter() => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {

@@ -261,6 +261,7 @@ impl ClusterHub {
     pub(super) async fn hello(&self) -> Result<PeerHello, String> {
         let claim = self.store().claim().await.map_err(|error| error.to_string())?;
         let (standing, sole_voter) = self.own_standing().await;
+        let awaits_members = self.awaits_members().await;
         Ok(PeerHello {
             id: self.options.id.0,
             incarnation: self.incarnation,
@@ -269,6 +270,8 @@ impl ClusterHub {
             standing,
             is_founder: self.store().is_founder(),
             sole_voter,
+            awaits_members,
+            is_unlisted_dial: false,
         })
     }
 

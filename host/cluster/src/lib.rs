@@ -15,6 +15,7 @@ mod links;
 mod list;
 pub mod member;
 mod membership;
+mod moves;
 mod peers;
 mod replication;
 mod request_handlers;

@@ -109,6 +109,12 @@ pub(super) struct PeerHello {
     /// Present if it is the only voter of its group. Releases before 0.7.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sole_voter: Option<Contender>,
+    /// Whether it is an empty sole voter that admits no node yet. Releases before 0.7.0 omit it.
+    #[serde(default)]
+    pub(super) awaits_members: bool,
+    /// Whether it dials an address that its lookup does not name. Releases before 0.7.0 omit it.
+    #[serde(default)]
+    pub(super) is_unlisted_dial: bool,
 }
 
 impl PeerHello {
@@ -338,6 +344,8 @@ mod tests {
             standing: Standing::Proven,
             is_founder: false,
             sole_voter: None,
+            awaits_members: false,
+            is_unlisted_dial: false,
         }
     }
 

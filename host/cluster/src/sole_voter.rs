@@ -102,17 +102,39 @@ impl ClusterHub {
         }
     }
 
+    async fn refresh_has_data(&self) {
+        let had_data = self.state().sole_voter.has_data();
+        // Data that cannot be read is not absent.
+        if !had_data && self.store().has_user_data().await.unwrap_or(true) {
+            self.state().sole_voter.set_has_data();
+        }
+    }
+
+    /// Returns whether this node is a sole voter that [awaits](SoleVoter::awaits) a listed node.
+    pub(super) async fn awaits_members(&self) -> bool {
+        // With this setting, an operator has chosen the node to found the cluster.
+        if !self.is_sole_voter() || self.options().bootstrap_expect == Some(1) {
+            return false;
+        }
+        self.refresh_has_data().await;
+        let is_founder = self.store().is_founder();
+        let state = self.state();
+        let mut listed =
+            state.members.peers().keys().filter(|address| self.options().members.is_listed(address));
+        listed.any(|address| match state.attempts.get(address) {
+            Some(attempt) if self.link_of(attempt).is_some() => false,
+            Some(attempt) => state.sole_voter.awaits(&attempt.contact, is_founder),
+            None => state.sole_voter.awaits(&Contact::Unknown, is_founder),
+        })
+    }
+
     /// Returns this node's standing for a handshake, and its description if it is a sole voter.
     pub(super) async fn own_standing(&self) -> (Standing, Option<Contender>) {
         let store = self.store();
         if !self.is_sole_voter() {
             return (store.fitness().standing(), None);
         }
-        let had_data = self.state().sole_voter.has_data();
-        // Data that cannot be read is not absent.
-        if !had_data && store.has_user_data().await.unwrap_or(true) {
-            self.state().sole_voter.set_has_data();
-        }
+        self.refresh_has_data().await;
         let own = self.state().sole_voter.clone();
         let fitness = store.fitness();
         let mut contender = own.contender();
@@ -136,9 +158,9 @@ impl ClusterHub {
         self.state().attempts.entry(address.to_owned()).or_default().contact = contact;
     }
 
-    /// Keeps a sole voter that does not serve from claiming its id at a new node. The winner may have the
+    /// Keeps a sole voter that may not win from claiming its id at a new node. The winner may have the
     /// same id, and the new node would then refuse the winner as a copy.
-    pub(super) fn ensure_sole_voter_serves(&self, hello: &PeerHello) -> Result<(), DialError> {
+    pub(super) async fn ensure_sole_voter_serves(&self, hello: &PeerHello) -> Result<(), DialError> {
         let own = self.is_sole_voter().then(|| self.state().sole_voter.outcome());
         let outcomes = [own, hello.sole_voter.as_ref().map(|other| other.outcome)];
         if outcomes.contains(&Some(Outcome::Yielded)) {
@@ -148,6 +170,9 @@ impl ClusterHub {
         let has_new_node = hello.group().is_none() || self.store().group().is_none();
         if has_new_node && outcomes.contains(&Some(Outcome::Undecided)) {
             return Err(DialError::other("the only voter is still starting"));
+        }
+        if has_new_node && (hello.awaits_members || self.awaits_members().await) {
+            return Err(ConnectFailure::AwaitsMembers.into());
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ mod backup;
 mod checks;
 mod clocks;
 mod configs;
+mod copies;
 mod corruption;
 mod dns_lookup;
 mod drains;

@@ -105,7 +105,8 @@ fn an_empty_node_at_the_address_of_a_lost_voter_joins_only_once_it_is_listed() {
         let group = raft_metadata(cluster.node(2))["raftGroupMember"].clone();
         ensure(group.as_array().is_none_or(Vec::is_empty), || group.to_string())
     });
-    wait_for_status(cluster.node(0), "is DOWN");
+    let text = wait_for_status(cluster.node(0), "add it to every member's list");
+    assert!(!text.contains("raft remove"), "{text}");
     cluster.grow(3);
     assert_one_registry(&cluster);
 }

@@ -41,8 +41,13 @@ fn first_of_three_clones_serves_whichever_boots_first_and_admits_the_emptied_oth
     (0..3).for_each(|index| cluster.start_node(index, copy_of(&data)));
     [1, 2].into_iter().for_each(|index| assert_yielded(cluster.node(index)));
     publish(cluster.node(0), "newer");
-    wait_for_output(cluster.node(0), "status", 1, &["has this node's id", "empty data directory"]);
-    wait_for_output(cluster.node(1), "status", 1, &["has yielded to", "sole-voter.json"]);
+    wait_for_output(cluster.node(0), "status", 1, &["has this node's id", "may have the newest data"]);
+    wait_for_output(
+        cluster.node(1),
+        "status",
+        1,
+        &["has yielded to", "may be the newest", "sole-voter.json"],
+    );
 
     (0..3).for_each(|index| cluster.kill(index));
     cluster.revive(2);
@@ -92,6 +97,19 @@ fn empty_nodes_that_started_first_yield_before_the_node_with_data_serves() {
     [0, 1].into_iter().for_each(|index| assert_yielded(cluster.node(index)));
     cluster.node(2).get(CONFIG).has(200, "kept");
     publish(cluster.node(2), "newer");
+}
+
+#[test]
+fn empty_node_admits_no_member_before_the_node_with_data_has_answered() {
+    let mut cluster = Cluster::unstarted(3);
+    cluster.start_node(0, copy_of(&standalone_data(None)));
+    cluster.start_node(1, |_| ());
+    wait_for_output(cluster.node(0), "status", 1, &["admits no node until"]);
+
+    cluster.start_node(2, copy_of(&standalone_data(Some("kept"))));
+    wait_for_fitness(cluster.node(1), "fit");
+    cluster.node(1).get(CONFIG).has(200, "kept");
+    assert_yielded(cluster.node(0));
 }
 
 #[test]

@@ -29,7 +29,8 @@ pub(crate) struct RemoveMemberArgs {
 pub(super) fn run(remove: &RemoveMemberArgs) -> Result<u8, Failure> {
     let remaining = runtime()?.block_on(remove.request_removal())?;
     let remaining = remaining.map(|RemainingVoters { voters, majority }| {
-        format!(" {voters} voters remain, and the quorum is {majority}.")
+        let remain = if voters == 1 { "voter remains" } else { "voters remain" };
+        format!(" {voters} {remain}, and the quorum is {majority}.")
     });
     print_line(&format!("Removed member {}.{}", remove.member, remaining.unwrap_or_default()));
     Ok(exit::OK)

@@ -182,9 +182,10 @@ impl FitnessMonitor {
 
 fn yield_reason(winner: &str) -> String {
     format!(
-        "it is a cluster of its own, and has yielded to {winner}. To join that node, start it with an empty \
-         data directory. To serve its own data instead, stop or unlist the others, delete {} in its data \
-         directory, and restart it; see \"A member of another cluster\" in the manual",
+        "it is a cluster of its own, and has yielded to {winner}. If it has data, that may be the newest: \
+         to serve it, stop or unlist the others, remove only {} from its data directory, and restart it. To \
+         join that node instead, stop it and move its data directory to a safe place; see \"A member of \
+         another cluster\" in the manual",
         ServiceRecordFile::NAME
     )
 }

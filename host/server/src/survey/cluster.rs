@@ -126,13 +126,23 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
             "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
         }
         ConnectFailure::ForeignGroup(_) => {
-            "if it is of another cluster, take it out of the member list. Otherwise decide which of the two \
-             groups to keep; save the other's data with `muster raft export`, and start its members with \
-             empty data directories"
+            "if it is of another cluster, take it out of the member list. Otherwise either of the two \
+             groups may have the newest data: keep all data directories, and choose which group serves as \
+             in \"A member of another cluster\" in the manual"
         }
         ConnectFailure::SameId | ConnectFailure::Yielded => {
-            "start the node that refuses clients with an empty data directory; to keep its data, see \"A \
-             member of another cluster\" in the manual"
+            "the node that refuses clients may have the newest data: keep its data directory, and choose \
+             which node serves as in \"A member of another cluster\" in the manual"
+        }
+        ConnectFailure::AwaitsMembers => {
+            "start the listed nodes that are down with cluster settings, or take them out of the member list"
+        }
+        ConnectFailure::Unlisted => {
+            "add it to every member's list; it then replaces the member that was there"
+        }
+        ConnectFailure::UnconfirmedMove => {
+            "if this node has moved, put all current addresses in every member's list; if it runs on a copy \
+             of a member's data directory, give it another cluster.secret"
         }
         ConnectFailure::OlderRelease => {
             "a stopped node opens the data of any earlier release; see \"Upgrades\" in the manual"

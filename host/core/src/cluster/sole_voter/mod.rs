@@ -153,6 +153,13 @@ impl SoleVoter {
         is_founder && !self.record.has_data
     }
 
+    /// Returns whether a listed node keeps it from admitting members. A larger group never yields, so an
+    /// empty node must first know that no other has data.
+    pub fn awaits(&self, other: &Contact, is_founder: bool) -> bool {
+        self.yields_to_any_member(is_founder)
+            && (*other == Contact::Unknown || self.yields_to(other, is_founder))
+    }
+
     /// Records that the node is not a sole voter, so that Raft alone decides about its writes.
     pub fn defer_to_group(&mut self) {
         self.record.yielded_to = None;

@@ -40,6 +40,16 @@ fn empty_node_yields_and_the_other_waits_for_that_until_a_timeout() {
 }
 
 #[test]
+fn only_an_empty_founder_awaits_nodes_that_may_have_data() {
+    let others = [Contact::Unknown, contact(&node(1, true)), contact(&node(1, false)), Contact::Groupless];
+    let awaited =
+        |has_data, is_founder| others.each_ref().map(|other| node(0, has_data).awaits(other, is_founder));
+    assert_eq!(awaited(false, true), [true, true, false, false]);
+    assert_eq!(awaited(true, true), [false; 4]);
+    assert_eq!(awaited(false, false), [false; 4]);
+}
+
+#[test]
 fn later_node_yields_even_with_a_slow_clock_or_a_copy_of_the_record() {
     let first = after(node(1, true), &beside([]));
     let seen = Surroundings { date: Millis(1), ..beside([(1, contact(&restarted(&first)))]) };

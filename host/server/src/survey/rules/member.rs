@@ -100,7 +100,7 @@ fn down_advice(survey: &ClusterSurvey, member: &SurveyedMember) -> String {
     }
     let id = match candidates.as_slice() {
         [] => {
-            return "it is not in the Raft group: start it with an empty data directory, or remove it from \
+            return "it is not in the Raft group: start it with cluster settings, or remove it from \
                     the member list"
                 .into();
         }
@@ -173,7 +173,12 @@ fn progress(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> 
     // Only the leader has the authoritative membership.
     survey.leader()?;
     if !survey.group().iter().any(|other| other.voter && member.is(other)) {
-        let advice = "wait for it to catch up; if that takes more than a minute, check the leader's log";
+        let advice = if survey.group().iter().any(|other| member.is(other)) {
+            "wait for it to catch up; if that takes more than a minute, check the leader's log"
+        } else {
+            "add it to every member's list: the leader admits only nodes that its lookup names. If it is \
+             listed, start the listed nodes that are down, and check the leader's log"
+        };
         return Some(Problem::of_member(
             Code::MemberNotVoter,
             name,
