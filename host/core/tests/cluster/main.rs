@@ -21,7 +21,8 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 /// Seeds that failed once, by plan. They always run.
-const REGRESSION_SEEDS: [(&str, u64); 6] = [
+const REGRESSION_SEEDS: [(&str, u64); 7] = [
+    ("absent", 62),
     ("skewed", 3),
     ("skewed", 1_026),
     ("blackouts", 63),

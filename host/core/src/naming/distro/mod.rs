@@ -247,7 +247,9 @@ impl Naming {
         if let Some(theirs) = message.running_time() {
             self.compare_running_time(now, from, theirs);
         }
+        let accepts_syncs = self.record_contact(now, from);
         match message {
+            DistroMessage::Sync { .. } if !accepts_syncs => {}
             DistroMessage::Sync { seq, records } => {
                 for record in records {
                     self.merge(now, from, record);

@@ -23,6 +23,8 @@ const RETURN_MARGIN: Millis = Millis::from_secs(60);
 /// Time after a pause in which the node reads what has waited in socket buffers, and notices closed
 /// connections. None of that confirms a publication.
 const SETTLE_TIME: Millis = Millis::from_secs(3);
+/// Time that a returning member gets to learn of its absence. It repeats the syncs of that time.
+const NOTICE_TIME: Millis = Millis::from_secs(1);
 /// Interval at which a reload looks for a member to ask, or for clients that have returned.
 const POLL_INTERVAL: Millis = Millis::from_secs(1);
 
@@ -31,6 +33,8 @@ const POLL_INTERVAL: Millis = Millis::from_secs(1);
 pub(super) struct Absence {
     /// The running time of each member minus that of this one. It grows while only this one is paused.
     leads: BTreeMap<NodeId, i64>,
+    /// When each member was last heard, and from when its syncs are accepted.
+    contacts: BTreeMap<NodeId, (Millis, Millis)>,
     /// The end of the [`SETTLE_TIME`] after the latest pause.
     settled_at: Millis,
     /// The wall-clock time at which the latest reload began.
@@ -120,6 +124,20 @@ impl Naming {
         }
     }
 
+    /// Records a message from `member`, and returns whether its syncs are accepted. After a long silence it
+    /// is first sent the running time, since it may be repeating syncs from before an unnoticed suspension.
+    pub(super) fn record_contact(&mut self, now: Millis, member: NodeId) -> bool {
+        let Some(distro) = &mut self.distro else { return true };
+        let limit = distro.longest_safe_absence();
+        let (heard_at, accepted_from) = distro.absence.contacts.entry(member).or_insert((now, Millis(0)));
+        if now.since(std::mem::replace(heard_at, now)) < limit {
+            return now >= *accepted_from;
+        }
+        *accepted_from = now + NOTICE_TIME;
+        self.send(member, DistroMessage::Verify { writers: Vec::new(), running_time: Some(now) });
+        false
+    }
+
     /// Compares the running time of a member with that of this one. That reveals a suspension which this
     /// machine's clocks have missed, and tells an absence from a clock step or a pause of all members.
     pub(super) fn compare_running_time(&mut self, now: Millis, member: NodeId, theirs: Millis) {
@@ -136,6 +154,7 @@ impl Naming {
             return;
         }
         absence.leads.retain(|id, _| view.others.contains_key(id));
+        absence.contacts.retain(|id, _| view.others.contains_key(id));
         absence.leads.insert(member, lead);
         let Some(reload) = &mut absence.reload else { return };
         if reload.former_leads.get(&member).is_some_and(|former| gain(former) < RETURN_MARGIN) {
