@@ -56,6 +56,7 @@ impl Naming {
         self.registry.empty.remove(service);
         self.registry.overlay_presence.remove(service);
         self.registry.changed_overlays.remove(service);
+        self.registry.invalidate_draft(service);
         self.checks.forget_service(service);
         if self.registry.last_known.contains_service(service) {
             self.dirty.insert(service.clone()); // Its last-known instances are still listed.

@@ -185,7 +185,6 @@ pub(super) struct ServiceEntry {
     pub snapshot: Option<Arc<ServiceSnapshot>>,
     /// `None` if the next list must be repaired or rebuilt.
     draft: Option<ListDraft>,
-    outdated: Option<Box<repairs::OutdatedDraft>>,
 }
 
 impl ServiceEntry {
@@ -319,6 +318,8 @@ pub(super) struct Registry {
     pub overlay_presence: ServiceMap<BTreeMap<String, bool>>,
     /// The overlays that have changed since the service's last snapshot.
     pub changed_overlays: ServiceMap<Vec<String>>,
+    /// The drafts that are repaired for the next snapshot.
+    outdated_drafts: ServiceMap<repairs::OutdatedDraft>,
     /// Services without publishers, and since when.
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
@@ -382,7 +383,6 @@ impl Registry {
                 ever_published: false,
                 snapshot: None,
                 draft: None,
-                outdated: None,
             })
         })
     }
@@ -394,10 +394,11 @@ impl Registry {
         interned.unwrap_or(key).clone()
     }
 
-    /// Forces a rebuild of the service's list, after its last-known instances changed.
+    /// Forces a rebuild of the service's list, for example after its last-known instances changed.
     pub(super) fn invalidate_draft(&mut self, key: &ServiceKey) {
+        self.outdated_drafts.remove(key);
         if let Some(service) = self.services.get_mut(key) {
-            service.discard_draft();
+            service.draft = None;
         }
     }
 
@@ -450,11 +451,11 @@ impl Registry {
             Vec::new()
         };
         let latest_first = self.latest_first.clone();
-        let service = self.service(now, key, ephemeral);
         // Last-known instances are not listed in a persistent service.
         if had_last_known && !ephemeral {
-            service.discard_draft();
+            self.invalidate_draft(key);
         }
+        let service = self.service(now, key, ephemeral);
         service.ever_published = true;
         let was_empty = service.publications.is_empty();
         if let Some(other) = service.instances().next().or(latest_first.as_ref()) {
@@ -524,9 +525,9 @@ impl Registry {
     fn update_draft(&mut self, key: &ServiceKey, removed: &[Arc<Instance>], new: &[Arc<Instance>]) {
         let (Some(service), overlays) = (self.services.get_mut(key), self.overlays.get(key)) else { return };
         if !service.draft.as_mut().is_some_and(|draft| draft.apply_change(removed, new, overlays)) {
-            service.outdate(removed.iter().chain(new));
+            self.outdate_draft(key, removed.iter().chain(new));
         }
-        let Some(overlays) = overlays else { return };
+        let Some(overlays) = self.overlays.get(key) else { return };
         for (instances, is_present) in [(removed, false), (new, true)] {
             for id in
                 instances.iter().map(|instance| instance.metadata_id()).filter(|id| overlays.contains_key(id))
@@ -541,11 +542,12 @@ impl Registry {
         let Some(service) = self.services.get_mut(key) else { return false };
         let Some(publication) = service.publications.get_mut(id) else { return false };
         publication.precedence = precedence;
-        if service.draft.as_ref().is_none_or(|draft| draft.is_contested(&publication.instances)) {
-            let instances = publication.instances.clone();
-            service.outdate(instances.iter());
+        if service.draft.as_ref().is_some_and(|draft| !draft.is_contested(&publication.instances)) {
+            return false;
         }
-        service.draft.is_none()
+        let instances = publication.instances.clone();
+        self.outdate_draft(key, instances.iter());
+        true
     }
 
     pub(super) fn publication(&mut self, id: &ClientId, key: &ServiceKey) -> Option<&mut Publication> {

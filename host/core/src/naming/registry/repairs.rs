@@ -2,7 +2,7 @@
 //!
 //! In an outage, both happen to many instances. A rebuild for each would take most of the CPU.
 
-use super::{Registry, ServiceEntry};
+use super::Registry;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::naming::draft::ListDraft;
@@ -16,51 +16,45 @@ pub(super) struct OutdatedDraft {
     changed: InstanceList,
 }
 
-impl ServiceEntry {
-    /// Sets the draft aside until [`Registry::repair_draft`] has listed `changed` again.
-    pub(super) fn outdate<'a>(&mut self, changed: impl IntoIterator<Item = &'a Arc<Instance>>) {
-        if let Some(draft) = self.draft.take() {
-            self.outdated = Some(Box::new(OutdatedDraft { draft, changed: InstanceList::default() }));
+impl Registry {
+    /// Sets the draft aside until [`Self::repair_draft`] has listed `changed` again.
+    pub(super) fn outdate_draft<'a>(
+        &mut self,
+        key: &ServiceKey,
+        changed: impl IntoIterator<Item = &'a Arc<Instance>>,
+    ) {
+        if let Some(draft) = self.services.get_mut(key).and_then(|service| service.draft.take()) {
+            self.outdated_drafts
+                .insert(key.clone(), OutdatedDraft { draft, changed: InstanceList::default() });
         }
-        let Some(outdated) = &mut self.outdated else { return };
+        let Some(outdated) = self.outdated_drafts.get_mut(key) else { return };
         for instance in changed {
             outdated.changed.put(instance.sort_key(), Some(instance.clone()));
         }
     }
 
-    /// Forces a rebuild of the whole list.
-    pub(super) fn discard_draft(&mut self) {
-        self.draft = None;
-        self.outdated = None;
+    fn latest_draft(&self, key: &ServiceKey) -> Option<&ListDraft> {
+        self.services.get(key)?.draft.as_ref().or_else(|| Some(&self.outdated_drafts.get(key)?.draft))
     }
 
-    fn outdate_overlay(&mut self, id: &str) {
-        let draft = self.draft.as_ref().or(self.outdated.as_ref().map(|outdated| &outdated.draft));
-        match draft.and_then(|draft| draft.instances.get_by_id(id)).cloned() {
-            Some(listed) => self.outdate([&listed]),
-            // A rebuild finds out whether the overlay is an orphan.
-            None => self.discard_draft(),
-        }
-    }
-}
-
-impl Registry {
     /// Notes that the overlay `id` changes in this step.
     pub(in crate::naming) fn note_overlay_change(&mut self, key: &ServiceKey, id: &str) {
-        if self.services.get(key).is_some_and(|one| one.draft.is_some() || one.outdated.is_some()) {
+        if self.latest_draft(key).is_some() {
             self.changed_overlays.entry(key.clone()).or_default().push(id.to_owned());
         }
     }
 
     /// Brings the draft up to date, unless it has to be rebuilt.
     pub(in crate::naming) fn repair_draft(&mut self, key: &ServiceKey) {
-        let ids = self.changed_overlays.remove(key).unwrap_or_default();
-        let Some(service) = self.services.get_mut(key) else { return };
-        for id in &ids {
-            service.outdate_overlay(id);
+        for id in self.changed_overlays.remove(key).unwrap_or_default() {
+            match self.latest_draft(key).and_then(|draft| draft.instances.get_by_id(&id)).cloned() {
+                Some(listed) => self.outdate_draft(key, [&listed]),
+                // A rebuild finds out whether the overlay is an orphan.
+                None => self.invalidate_draft(key),
+            }
         }
-        let Some(outdated) = service.outdated.take() else { return };
-        let OutdatedDraft { mut draft, changed } = *outdated;
+        let Some(OutdatedDraft { mut draft, changed }) = self.outdated_drafts.remove(key) else { return };
+        let Some(service) = self.services.get_mut(key) else { return };
         let overlays = self.overlays.get(key);
         let is_changed = |instance: &Arc<Instance>| changed.get(instance.sort_key()).is_some();
         let mut publications: Vec<_> =
