@@ -319,7 +319,7 @@ pub(super) struct Registry {
     /// The overlays that have changed since the service's last snapshot.
     pub changed_overlays: ServiceMap<Vec<String>>,
     /// The drafts that are repaired for the next snapshot.
-    outdated_drafts: ServiceMap<repairs::OutdatedDraft>,
+    outdated_drafts: BTreeMap<ServiceKey, repairs::OutdatedDraft>,
     /// Services without publishers, and since when.
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
