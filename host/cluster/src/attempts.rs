@@ -31,7 +31,7 @@ pub enum ConnectFailure {
     #[error("it has this node's id, so one of the two runs on a copy of the other's data directory")]
     SameId,
     /// The node there, or this one, is a sole voter that has yielded.
-    #[error("one of the two has data of its own, and has yielded to another node")]
+    #[error("one of the two is a cluster of its own, and has yielded to another node")]
     Yielded,
     /// The node there, or this one, is an empty sole voter, and the other has no group.
     #[error("the only voter has no data, and admits no node until all that it lists have answered")]
