@@ -34,7 +34,7 @@ types! {
         /// Earlier losses are unknown, because all members have started since. Absent after an hour.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub losses_known_since: Option<u64>,
-        /// The problems that no incident, flapping or standby explains; worst first, at most 100.
+        /// The problems that no incident or flapping explains; worst first, at most 100.
         #[serde(default)]
         pub other_problems: Vec<Problem>,
         /// Including those that are not listed.

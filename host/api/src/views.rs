@@ -59,9 +59,6 @@ types! {
         /// The instances that were lost in the last hour, and not replaced. They are not in `total`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub lost: usize,
-        /// The enabled instances that are unhealthy because their check rejects their role.
-        #[serde(default, skip_serializing_if = "is_default")]
-        pub standbys: usize,
         /// The start of its oldest current failure or loss, if that is known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub since: Option<u64>,

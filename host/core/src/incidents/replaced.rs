@@ -47,8 +47,11 @@ pub(super) fn crashes<'a>(services: &[&'a ServiceSituation], window: Millis) -> 
     }
     let mut found = BTreeMap::new();
     for (place, (mut down, working)) in by_place {
-        let end = down.iter().map(|outage| outage.since).max().unwrap_or_default();
-        down.retain(|outage| end.since(outage.since) <= window);
+        down.sort_by_key(|outage| outage.since);
+        // A few instances may outlive their host or cluster. Their failure must not move the window.
+        let late = if matches!(place, Place::Service(_)) { 0 } else { down.len() / (DEAD_HOST_RATIO + 1) };
+        let end = down.iter().rev().nth(late).map(|outage| outage.since).unwrap_or_default();
+        down.retain(|outage| end <= outage.since + window);
         let has_died = match place {
             Place::Service(_) => working == 0,
             Place::Host(_) | Place::Cluster(_) => {

@@ -4,6 +4,7 @@ use super::flapping::flapping_instances;
 use crate::audit::{AuditEntry, instance_resource};
 use crate::concern::Concern;
 use crate::events::{HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason};
+use crate::facts::{KEY_REJECTED_ROLE, PRIMARY, UNKNOWN_ROLE};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::naming::{ServiceSnapshot, SubscribedApplications};
@@ -126,7 +127,11 @@ impl ServiceSituation {
     /// A replica is unhealthy by design. It counts only if nothing else explains why no instance works.
     fn drop_standbys(&mut self) {
         let mut outages = std::mem::take(&mut self.outages);
-        let is_standby = |one: &Outage| self.listed(&one.address).is_some_and(|it| it.has_rejected_role());
+        let is_standby = |one: &Outage| {
+            let role = self.listed(&one.address).and_then(|it| it.metadata.get(KEY_REJECTED_ROLE));
+            // A primary that has failed has a rejected role too.
+            role.is_some_and(|role| role != UNKNOWN_ROLE && role != PRIMARY)
+        };
         if self.working().next().is_some() || !outages.iter().all(is_standby) {
             outages.retain(|outage| !is_standby(outage));
         }

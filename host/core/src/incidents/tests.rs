@@ -575,6 +575,33 @@ fn dead_primary_is_an_incident_without_its_replicas() {
 }
 
 #[test]
+fn dead_primary_stays_an_incident_after_a_failover() {
+    let mut night = Night::empty();
+    night.add(&[0], &["a1", "a2", "a3"], "zone-a", "1");
+    night.run(60);
+    for (instance, role) in night.instances(0).into_iter().zip(["unknown", "replica"]) {
+        let metadata = std::iter::once((KEY_REJECTED_ROLE, role)).collect();
+        night.apply(0, Step::Put(Instance { healthy: false, metadata, ..instance }));
+    }
+    night.run(130);
+    assert_eq!(night.incidents().iter().map(|incident| incident.instances).collect::<Vec<_>>(), [1]);
+}
+
+#[test]
+fn late_failure_does_not_end_the_incident_of_its_zone() {
+    let mut night = Night::empty();
+    let old = night.add(&[0, 1, 2, 3], &["a1", "a2", "a3"], "zone-a", "1");
+    night.run(60);
+    night.add(&[0, 1, 2, 3], &["b1", "b2", "b3"], "zone-b", "1");
+    night.run(20);
+    night.apply_all(&old[1..], Step::Lose);
+    night.run(65);
+    night.apply_all(&old[..1], Step::Lose);
+    night.run(130);
+    assert_eq!(night.incidents().iter().map(|incident| incident.instances).sum::<usize>(), 12);
+}
+
+#[test]
 fn earlier_losses_are_unknown_for_an_hour_after_a_start() {
     let mut night = Night::empty();
     let start = night.now;

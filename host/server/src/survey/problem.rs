@@ -98,20 +98,14 @@ impl Problem {
         Self::new(code, Subject::Member { member, value: None, detail: None, advice }, vec![finding])
     }
 
-    /// Returns whether it says only that a working service has replicas, which are unhealthy by design.
-    pub(crate) fn is_intended(&self) -> bool {
-        let Subject::Service { service } = &self.subject else { return false };
-        self.code == Code::ServiceDegraded && service.standbys == service.health.unhealthy()
-    }
-
-    /// Returns whether it says only that instances are down, which an incident, flapping or roles explain.
+    /// Returns whether it says only that instances are down, which an incident or their flapping says too.
     pub(crate) fn is_covered(&self) -> bool {
         let Subject::Service { service } = &self.subject else { return false };
         let is_flapping = service.concerns.iter().any(|concern| concern.kind == ConcernKind::Flapping);
         let has_incident = !service.incidents.is_empty();
         match self.code {
             Code::ServiceDown | Code::ServiceEmpty => has_incident,
-            Code::ServiceDegraded => has_incident || is_flapping || self.is_intended(),
+            Code::ServiceDegraded => has_incident || is_flapping,
             _ => false,
         }
     }

@@ -56,7 +56,7 @@ pub(crate) async fn examine(
         summaries.retain(|service| only.as_ref().is_none_or(|key| *key == service.name.0));
         for service in &summaries {
             let problems = rules::of_service(service, || since(&events, service));
-            if service.lost > 0 || !problems.iter().all(Problem::is_intended) {
+            if service.lost > 0 || !problems.is_empty() {
                 found.totals.troubled += 1;
             } else if service.health.status != ServiceStatus::Empty {
                 found.totals.untroubled += 1;

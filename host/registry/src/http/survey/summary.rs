@@ -46,7 +46,6 @@ pub(crate) fn of(
         subscribers: counts.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
         lost: outages.iter().filter(|outage| outage.is_lost).count(),
-        standbys: snapshot.instances.iter().filter(|one| one.enabled && one.has_rejected_role()).count(),
         since: oldest.filter(|outage| outage.is_exact).map(|outage| outage.since.0),
         cause: count_causes(outages).into_iter().next(),
         concerns: concerns.unwrap_or_default(),
