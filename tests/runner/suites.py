@@ -434,6 +434,7 @@ CPU_HEAVY = (
     "conformance::plugin_compilation::*",
     "conformance::config_large::*",
     "conformance::config_disk::*",
+    "conformance::list_caps::*",
     "conformance::naming_limits::oversized_*",
     "conformance::config_oversized::*",
 )
