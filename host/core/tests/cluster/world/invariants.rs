@@ -46,15 +46,15 @@ pub(crate) enum Invariant {
 impl Invariant {
     const fn source(self) -> &'static str {
         match self {
-            Self::NoAcknowledgedWriteLost => "README: an acknowledged write is never lost; N334, N345",
+            Self::NoAcknowledgedWriteLost => "concepts.md: durable writes; N334, N345",
             Self::Convergence => "README: all nodes are equal after a partition; N329, N330, N336, N344",
             Self::OneOwner => "N300, N323",
             Self::RevisionsIncrease => "naming::ServiceSnapshot::revision",
-            Self::NoEmptyPush => "README: a restart never pushes an empty list",
+            Self::NoEmptyPush => "concepts.md: restarts",
             Self::ResponsibilityComplete => "N300: there is always one that is responsible",
             Self::HeartbeatsPreventExpiry => "N096, N327: a beat may go to any node",
             Self::HealthMatchesTarget => "N284, N285, N301",
-            Self::PluginFaultsKeepHealth => "README: a broken plugin never makes an instance unhealthy",
+            Self::PluginFaultsKeepHealth => "concepts.md: plugin faults",
             Self::OneFailingProberIsOverruled => "health.second-opinions",
             Self::Termination => "README: nothing grows without bound",
             Self::BeatingInstanceStaysHealthy => "operations/clustering.md: one broken link",
