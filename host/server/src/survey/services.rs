@@ -15,7 +15,7 @@ use muster_events::Events;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_registry::http::NamingApi;
-use muster_registry::http::survey::{self, VisibleServices};
+use muster_registry::http::survey::{self, AsOf, VisibleServices};
 use std::sync::Arc;
 
 const MAX_INCIDENTS: usize = 20;
@@ -40,7 +40,7 @@ pub(crate) async fn examine(
     only: Option<ServiceKey>,
 ) -> Result<ServiceFindings, ApiError> {
     let Aggregated { value: VisibleServices { mut summaries, grouping, lost, losses_known_since }, missing } =
-        survey::services(call).await?;
+        survey::services(call, AsOf::Survey).await?;
     let changes =
         if grouping.incidents.is_empty() { Arc::default() } else { changes.history(&call.app.clock).await? };
     let has_all_changes = call.app.status.data_current.failure().is_none();

@@ -16,4 +16,4 @@ pub use counts::SubscriberCountCache;
 pub use incident::incident;
 pub use shared::SharedResult;
 pub use situation::SituationCache;
-pub use summary::{ServiceName, ServiceSummary, VisibleServices, offload, services};
+pub use summary::{AsOf, ServiceName, ServiceSummary, VisibleServices, offload, services};

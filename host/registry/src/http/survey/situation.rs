@@ -1,20 +1,23 @@
 //! Gathers the [`Situation`] from all members, once for all readers.
 
 use super::reports::{LocalReport, MAX_SERVICES};
-use super::shared::SharedResult;
+use super::shared::{Cost, SharedResult};
 use crate::http::NamingApi;
 use crate::http::error::ApiError;
+use muster_api::views::ServiceSummary;
+use muster_base::clock::Clock;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
 use muster_core::audit::AuditLogKind;
 use muster_core::events::HealthHistory;
 use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
+use muster_core::naming::ServiceSnapshot;
 use muster_core::{Millis, ServiceKey};
 use muster_raft::Store;
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::OnceCell;
 
 /// Requests a member's [`Recollection`] and [`LocalReport`].
@@ -25,6 +28,10 @@ const CATCH_UP_TIME: Millis = Millis::from_secs(60);
 const LOG_PAGE_ENTRIES: usize = 1_000;
 /// Maximum number of sets of visible services whose incidents are cached.
 const MAX_GROUPINGS: usize = 16;
+/// With fewer instances, each request can afford to summarize the services as they are.
+const MIN_INSTANCES_TO_SHARE_SUMMARIES: usize = 5_000;
+
+type Summaries = HashMap<ServiceKey, ServiceSummary>;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SituationRequest {
@@ -56,8 +63,13 @@ struct Observation {
 pub(crate) struct Survey {
     pub(crate) situation: Situation,
     pub(crate) missing: Vec<MissingMember>,
+    /// The service of each lost instance.
+    pub(super) losses: Vec<ServiceKey>,
     /// By the visibility of each service.
     groupings: Mutex<HashMap<Vec<bool>, Arc<Grouping>>>,
+    summaries: OnceLock<Option<Summaries>>,
+    cost: Cost,
+    clock: Clock,
 }
 
 impl SituationCache {
@@ -95,7 +107,21 @@ impl Survey {
             groupings.clear();
         }
         let group = || Arc::new(incidents::group(&self.situation, is_visible));
-        groupings.entry(visibility).or_insert_with(group).clone()
+        groupings.entry(visibility).or_insert_with(|| self.cost.measure(&self.clock, group)).clone()
+    }
+
+    /// Returns the summaries of a large registry at the time of this survey. Blocks while they are computed.
+    pub(super) fn summaries(
+        &self,
+        summarize: impl Fn(&ServiceSnapshot) -> ServiceSummary,
+    ) -> Option<&Summaries> {
+        let snapshots = || self.situation.services.values().map(|service| &service.snapshot);
+        let compute = || {
+            let instances: usize = snapshots().map(|snapshot| snapshot.instances.len()).sum();
+            let summaries = snapshots().map(|snapshot| (snapshot.key.clone(), summarize(snapshot)));
+            (instances >= MIN_INSTANCES_TO_SHARE_SUMMARIES).then(|| summaries.collect())
+        };
+        self.summaries.get_or_init(|| self.cost.measure(&self.clock, compute)).as_ref()
     }
 }
 
@@ -165,6 +191,8 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     }
     // A silent member may have taken seconds, so the local state is read again.
     let read = observer(app);
+    let cost = app.situation.merged.cost();
+    let clock = app.clock.clone();
     Ok(move || {
         let mut situation = Situation { members, ..read() };
         situation.is_partial |= lacks_history;
@@ -178,7 +206,16 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
             }
             report.add_to(&mut situation);
         }
-        Survey { situation, missing, groupings: Mutex::default() }
+        let losses = situation.outages().filter(|one| one.is_lost).map(|one| one.service.clone()).collect();
+        Survey {
+            situation,
+            missing,
+            losses,
+            groupings: Mutex::default(),
+            summaries: OnceLock::new(),
+            cost,
+            clock,
+        }
     })
 }
 

@@ -29,6 +29,15 @@ pub struct VisibleServices {
     pub losses_known_since: Option<Millis>,
 }
 
+/// The time as of which services are summarized.
+#[derive(Clone, Copy, Debug)]
+pub enum AsOf {
+    /// That of the request, which then reads every visible instance.
+    Now,
+    /// In a large registry, that of the incidents. All readers share the work.
+    Survey,
+}
+
 pub(crate) fn of(
     snapshot: &ServiceSnapshot,
     protection: Protection,
@@ -88,7 +97,7 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
 ///
 /// # Errors
 /// Fails if the node is overloaded or shutting down.
-pub async fn services(call: &Call<'_>) -> Result<Aggregated<VisibleServices>, ApiError> {
+pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<VisibleServices>, ApiError> {
     let (counts, survey) = tokio::join!(SubscriberCounts::fetch(call.app), Survey::fetch(call.app));
     let counts = counts?;
     let survey = survey?;
@@ -111,19 +120,25 @@ pub async fn services(call: &Call<'_>) -> Result<Aggregated<VisibleServices>, Ap
         };
         let grouping = survey.grouping(is_visible);
         let rules = published.check_rules();
+        let compute = |snapshot: &ServiceSnapshot| of(snapshot, protection, &rules, &counts, &survey);
+        let shared = match as_of {
+            AsOf::Now => None,
+            AsOf::Survey => survey.summaries(compute),
+        };
         let mut summaries = Vec::new();
         for namespace in namespace.clone().map_or_else(|| published.namespaces(), |one| [one].into()) {
             let keys = published.index(&namespace).all;
             let visible = keys.iter().filter(|key| is_visible(key)).filter_map(|key| published.get(key));
             summaries.extend(visible.filter(|one| is_selected(&one.snapshot)).map(|one| {
                 let key = &one.snapshot.key;
-                let mut summary = of(&one.snapshot, protection, &rules, &counts, &survey);
+                let known = shared.and_then(|summaries| summaries.get(key)).cloned();
+                let mut summary = known.unwrap_or_else(|| compute(&one.snapshot));
                 summary.incidents = grouping.ids.get(key).cloned().unwrap_or_default();
                 summary.lost += grouping.further_losses.get(key).copied().unwrap_or(0);
                 summary
             }));
         }
-        let lost = survey.situation.outages().filter(|one| one.is_lost && is_visible(&one.service)).count();
+        let lost = survey.losses.iter().filter(|service| is_visible(service)).count();
         let lost = lost + grouping.further_losses.values().sum::<usize>();
         let losses_known_since = survey.situation.losses_known_since();
         VisibleServices { summaries, grouping, lost, losses_known_since }

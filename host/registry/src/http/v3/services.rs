@@ -30,7 +30,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
-    let Aggregated { value, missing } = survey::services(call).await?;
+    let Aggregated { value, missing } = survey::services(call, survey::AsOf::Now).await?;
     let list = ServiceSummaries { services: value.summaries, missing_members: missing_members(missing) };
     long_reply::json(call, list.services.len(), reply::enveloped(list)).await
 }
