@@ -40,6 +40,11 @@ impl Context {
         Duration::from_millis(self.size(10_000, 100))
     }
 
+    /// Returns the time without a commit after which a node's writes count as finished.
+    pub(crate) fn quiet_time(&self) -> Duration {
+        Duration::from_millis(self.size(1_000, 10))
+    }
+
     /// Returns the number of connections that fit within the open file limit, of which a node gives gRPC about three fifths.
     pub(crate) fn max_connections(&self) -> usize {
         (self.open_files / 5 * 3).saturating_sub(RESERVED_FILES).max(1)

@@ -20,15 +20,16 @@ mod process;
 mod report;
 mod requests;
 mod stats;
+mod tables;
 mod wait;
 
 use benchmarks::{Benchmark, OutageOptions};
 use clap::{Parser, Subcommand, ValueEnum};
 use context::Context;
 use cores::Cores;
+use environment::{Build, Environment, Origin};
 use network::PrivateNetwork;
 use node::Nodes;
-use page::Page;
 use peers::Peers;
 use report::Report;
 use std::path::PathBuf;
@@ -54,6 +55,11 @@ struct Arguments {
     /// Measure this binary instead of building the node with the dist profile
     #[arg(long, value_name = "PATH")]
     muster: Option<PathBuf>,
+    #[command(flatten)]
+    origin: Origin,
+    /// The node that this run built before it started again in a network namespace
+    #[arg(long, hide = true, conflicts_with = "muster")]
+    built: Option<PathBuf>,
     /// Compare with the unpacked distribution of Nacos 2 in this directory
     #[arg(long, value_name = "DIR")]
     nacos: Option<PathBuf>,
@@ -66,8 +72,8 @@ struct Arguments {
     /// Compare with this consul binary
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
-    /// Replace the results in host/docs/reference/performance.md
-    #[arg(long, conflicts_with_all = ["quick", "only"])]
+    /// Replace the tables that this run completes in host/docs/reference/performance.md
+    #[arg(long, conflicts_with = "quick")]
     update_page: bool,
     #[command(flatten)]
     outage: OutageOptions,
@@ -100,9 +106,11 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     let runs_outage = selected.contains(&Benchmark::Outage);
     let runs_nacos = selected.contains(&Benchmark::Nacos) && nacos.is_some();
     outage.ensure_used(runs_outage, runs_nacos)?;
-    let page = update_page.then(Page::open).transpose()?;
+    let sections = selected.iter().map(|benchmark| update_page.then(|| benchmark.section()).transpose());
+    let sections = sections.collect::<anyhow::Result<Vec<_>>>()?;
     let peers = Peers::new(nacos, r_nacos, etcd, consul)?;
-    let binary = muster.as_deref().map_or_else(node::build, process::locate)?;
+    let binary =
+        muster.as_deref().or(arguments.built.as_deref()).map_or_else(node::build, process::locate)?;
     for benchmark in selected {
         benchmark.build();
     }
@@ -110,20 +118,30 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     let built = muster.is_none().then_some(binary.as_path());
     let network = (runs_outage || runs_nacos).then(|| PrivateNetwork::enter(built)).transpose()?;
     let rounds = usize::from(rounds.unwrap_or(if quick { 1 } else { 5 }));
-    let report = Report::new(&environment::describe(&binary, &peers, rounds, quick)?)?;
     let open_files = process::raise_open_file_limit()?;
+    let build = built.map_or_else(|| Build::of_given(&binary, &arguments.origin), Build::of_checkout)?;
+    let environment = Environment::new(build, open_files)?;
+    if update_page {
+        selected.iter().try_for_each(|&benchmark| environment.ensure_commit(benchmark))?;
+    }
+    if quick {
+        report::print("This is a quick run, so the figures mean nothing.")?;
+    }
+    let setups = selected.iter().map(|&benchmark| environment.setup(benchmark, &peers, rounds));
+    let setups = setups.collect::<anyhow::Result<Vec<_>>>()?;
     let cores = Cores::split()?;
     let nodes = Nodes::new(binary, cores)?;
+    let report = Report::default();
     let mut context = Context { nodes, peers, cores, network, open_files, quick, rounds, report };
     let mut failed = Vec::new();
-    for benchmark in selected {
-        context.report.section(&benchmark.title())?;
-        if let Err(error) = benchmark.run(&mut context, &outage) {
-            context.report.failure(&error)?;
+    for ((benchmark, setup), section) in selected.iter().zip(setups).zip(sections) {
+        context.report = Report::start(&benchmark.title(), setup, section)?;
+        let outcome = benchmark.run(&mut context, &outage);
+        if outcome.is_err() {
             failed.push(benchmark);
         }
+        context.report.finish(outcome)?;
     }
-    page.map_or(Ok(()), |page| page.write(context.report.markdown()))?;
     anyhow::ensure!(failed.is_empty(), "these benchmarks failed: {failed:?}");
     Ok(())
 }

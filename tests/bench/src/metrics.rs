@@ -3,7 +3,22 @@
 use crate::http1::fetch;
 use crate::process::Server;
 use crate::requests::request;
+use crate::wait::eventually;
 use anyhow::Context;
+use tokio::time::{Duration, sleep};
+
+/// Waits until `node` commits nothing for the time `quiet`.
+///
+/// The first pass of a persistent instance is a durable write, which is no part of a check's steady cost.
+pub(crate) async fn until_writes_end(node: &Server, quiet: Duration) -> anyhow::Result<()> {
+    let committed = async || Metrics::scrape(node).await?.get("muster_raft_committed_index");
+    eventually("the first verdicts to be stored", async || {
+        let before = committed().await?;
+        sleep(quiet).await;
+        Ok(committed().await? == before)
+    })
+    .await
+}
 
 /// One scrape.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ impl PrivateNetwork {
         let mut command = unshare();
         command.arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
         if let Some(binary) = built {
-            command.arg("--muster").arg(binary);
+            command.arg("--built").arg(binary);
         }
         Err(command.exec()).context("cannot run unshare")
     }

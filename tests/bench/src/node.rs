@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
+pub(crate) const NAME: &str = "Muster";
+
 /// Starts nodes of one binary. They share a cache of compiled plugins.
 #[derive(Debug)]
 pub(crate) struct Nodes {
@@ -45,7 +47,7 @@ max-connections-per-client = 50000
         command.arg("serve").arg("--config").arg(file).env("MUSTER_LOG", "error");
         command.env("MUSTER_PLUGINS__CACHE_DIR", self.plugin_cache.path().join("compiled"));
         muster_tests::process::keep_to_loopback(&mut command);
-        Server::start("Muster", &mut command)
+        Server::start(NAME, &mut command)
     }
 }
 

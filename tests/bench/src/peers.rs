@@ -4,14 +4,14 @@ use crate::cluster::MEMBERS;
 use crate::cores::Cores;
 use crate::grpc::etcd;
 use crate::nacos::Nacos;
-use crate::process::{Process, Server, locate, output};
+use crate::process::{Process, Server, locate, version};
 use crate::wait::eventually;
 use crate::{http1, requests};
 use anyhow::Context;
 use serde_json::{Value, json};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -19,6 +19,26 @@ pub(crate) const CONSUL: &str = "Consul";
 const R_NACOS_STARTS: usize = 8;
 /// r-nacos may acknowledge a write before it can be read.
 const R_NACOS_APPLY_TIME: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Peer {
+    Nacos,
+    RNacos,
+    Etcd,
+    Consul,
+}
+
+impl Peer {
+    /// Returns the name of the option that gives it.
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Nacos => "nacos",
+            Self::RNacos => "r-nacos",
+            Self::Etcd => "etcd",
+            Self::Consul => "consul",
+        }
+    }
+}
 
 /// The binaries of the peers that the user gave.
 #[derive(Debug)]
@@ -41,23 +61,15 @@ impl Peers {
         Ok(Self { nacos, r_nacos: locate(r_nacos)?, etcd: locate(etcd)?, consul: locate(consul)? })
     }
 
-    /// Returns the version of each peer, or says that it is left out.
-    pub(crate) fn describe(&self) -> anyhow::Result<String> {
-        let describe = |name: &str, binary: &Option<PathBuf>| {
-            let Some(binary) = binary else { return Ok(format!("{name} left out (no `--{name}`)")) };
-            let text = output(Command::new(binary).arg("--version"))?;
-            let version = text.lines().next().and_then(|line| line.split_whitespace().last());
-            anyhow::Ok(format!("{name} {}", version.with_context(|| format!("{name} prints no version"))?))
+    /// Returns the name and version of `peer`, if it is given.
+    pub(crate) fn describe(&self, peer: Peer) -> anyhow::Result<Option<String>> {
+        let binary = match peer {
+            Peer::Nacos => return self.nacos.as_ref().map(Nacos::describe).transpose(),
+            Peer::RNacos => &self.r_nacos,
+            Peer::Etcd => &self.etcd,
+            Peer::Consul => &self.consul,
         };
-        let peers = [("r-nacos", &self.r_nacos), ("etcd", &self.etcd), ("consul", &self.consul)];
-        let nacos =
-            self.nacos.as_ref().map_or_else(|| Ok("Nacos left out (no `--nacos`)".into()), Nacos::describe);
-        Ok(peers
-            .iter()
-            .map(|(name, binary)| describe(name, binary))
-            .chain([nacos])
-            .collect::<anyhow::Result<Vec<_>>>()?
-            .join(", "))
+        binary.as_deref().map(|binary| Ok(format!("{} {}", peer.option(), version(binary)?))).transpose()
     }
 
     /// Starts r-nacos, if given. It keeps instances without heartbeats for an hour.

@@ -160,6 +160,13 @@ pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+/// Returns the version that a program prints.
+pub(crate) fn version(binary: &Path) -> anyhow::Result<String> {
+    let text = output(Command::new(binary).arg("--version"))?;
+    let version = text.lines().next().and_then(|line| line.split_whitespace().last());
+    Ok(version.with_context(|| format!("{} prints no version", binary.display()))?.to_owned())
+}
+
 /// Returns the absolute path of a binary that the user named.
 pub(crate) fn locate(binary: &Path) -> anyhow::Result<PathBuf> {
     binary

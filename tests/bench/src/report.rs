@@ -1,6 +1,8 @@
 //! The tables of results, printed row by row as Markdown.
 
+use crate::page::Section;
 use crate::stats::{Round, median, quartiles};
+use crate::tables::{Setup, Table};
 use std::io::{self, Write};
 
 const HEADER: &str =
@@ -15,7 +17,7 @@ pub(crate) struct Series {
 
 impl Series {
     pub(crate) fn new(values: Vec<f64>, unit: &str) -> Self {
-        Self { summary: format!("{} {unit}", number(median(values.iter().copied()))), values }
+        Self { summary: quantity(median(values.iter().copied()), unit), values }
     }
 
     /// Compares by CPU time per operation.
@@ -31,22 +33,20 @@ impl Series {
     }
 }
 
-#[derive(Debug)]
+/// The results of one benchmark.
+#[derive(Debug, Default)]
 pub(crate) struct Report {
-    markdown: String,
+    table: Table,
+    /// Present for a benchmark of independent cases. The page then has this instead of `table`.
+    summary: Option<Table>,
+    /// Present if the page is to be updated.
+    section: Option<Section>,
 }
 
 impl Report {
-    /// Starts a report with `preamble`.
-    pub(crate) fn new(preamble: &str) -> anyhow::Result<Self> {
-        let mut report = Self { markdown: String::new() };
-        report.print(preamble)?;
-        Ok(report)
-    }
-
-    /// Starts the next table.
-    pub(crate) fn section(&mut self, title: &str) -> anyhow::Result<()> {
-        self.print(&format!("\n### {title}\n\n{HEADER}"))
+    pub(crate) fn start(title: &str, setup: Setup, section: Option<Section>) -> anyhow::Result<Self> {
+        print(&format!("\n### {title}\n\n{setup}\n\n{HEADER}"))?;
+        Ok(Self { table: Table { setup, header: HEADER.into(), rows: Vec::new() }, summary: None, section })
     }
 
     /// Adds a row for each of `others`, or one row without a comparison if there are none.
@@ -61,11 +61,11 @@ impl Report {
             anyhow::ensure!(is_valid, "{name}: invalid samples {:?}", series.values);
         }
         if others.is_empty() {
-            return self.print(&format!("| {name} | {} | | | |", muster.summary));
+            return self.add_row(format!("| {name} | {} | | | |", muster.summary));
         }
         for (other, series) in others {
             let (ours, theirs) = (&muster.summary, &series.summary);
-            self.print(&format!("| {name} | {ours} | {other} | {theirs} | {} |", ratio(muster, series)))?;
+            self.add_row(format!("| {name} | {ours} | {other} | {theirs} | {} |", ratio(muster, series)))?;
         }
         Ok(())
     }
@@ -75,19 +75,39 @@ impl Report {
         self.compare(name, &Series::new(vec![value], unit), &[])
     }
 
-    /// Ends the current table with the reason why its other rows are missing.
-    pub(crate) fn failure(&mut self, error: &anyhow::Error) -> anyhow::Result<()> {
-        self.print(&format!("\n**This benchmark failed:** `{error:#}`"))
+    /// Adds the rows of a complete case to the summary, and at once to the page.
+    pub(crate) fn summarise_case(&mut self, header: String, rows: Vec<String>) -> anyhow::Result<()> {
+        let case = Table { setup: self.table.setup.clone(), header, rows };
+        match &mut self.summary {
+            Some(summary) => summary.rows.extend_from_slice(&case.rows),
+            None => self.summary = Some(case.clone()),
+        }
+        self.section.as_ref().map_or(Ok(()), |section| section.update(|tables| tables.replace_rows(case)))
     }
 
-    pub(crate) fn markdown(&self) -> &str {
-        &self.markdown
+    /// Puts the table on the page if it is complete, or else prints why rows are missing.
+    pub(crate) fn finish(&self, outcome: anyhow::Result<()>) -> anyhow::Result<()> {
+        if let Some(Table { header, rows, .. }) = &self.summary {
+            print(&format!("\n{header}\n{}", rows.join("\n")))?;
+        }
+        match (outcome, &self.section) {
+            (Err(error), _) => print(&format!("\n**This benchmark failed:** `{error:#}`")),
+            (Ok(()), Some(section)) if self.summary.is_none() => {
+                section.update(|tables| tables.replace(self.table.clone()))
+            }
+            (Ok(()), _) => Ok(()),
+        }
     }
 
-    fn print(&mut self, line: &str) -> anyhow::Result<()> {
-        self.markdown.extend([line, "\n"]);
-        Ok(writeln!(io::stdout(), "{line}")?)
+    fn add_row(&mut self, row: String) -> anyhow::Result<()> {
+        print(&row)?;
+        self.table.rows.push(row);
+        Ok(())
     }
+}
+
+pub(crate) fn print(line: &str) -> anyhow::Result<()> {
+    Ok(writeln!(io::stdout(), "{line}")?)
 }
 
 /// Formats the median of the rounds' ratios, and their quartiles if there are several. Zero gives no ratio.
@@ -107,6 +127,15 @@ pub(crate) fn mib(bytes: u64) -> f64 {
 /// Formats a count with thousands separators.
 pub(crate) fn grouped(count: usize) -> String {
     if count < 1_000 { count.to_string() } else { format!("{},{:03}", grouped(count / 1_000), count % 1_000) }
+}
+
+/// Formats a measurement with its unit. A count is exact.
+pub(crate) fn quantity(value: f64, unit: &str) -> String {
+    if !matches!(unit, "times" | "instances" | "requests") {
+        return format!("{} {unit}", number(value));
+    }
+    let count = value.round() as usize;
+    format!("{} {}", grouped(count), if count == 1 { unit.trim_end_matches('s') } else { unit })
 }
 
 /// Formats a measurement with at most three significant digits.
@@ -130,14 +159,14 @@ mod tests {
 
     #[test]
     fn ratios_are_taken_round_by_round() {
-        let mut report = Report { markdown: String::new() };
+        let mut report = Report::default();
         let [ours, theirs] =
             [[50.0, 9.0, 16.0], [100.0, 10.0, 20.0]].map(|all| Series::new(all.into(), "ms"));
         report.compare("push", &ours, &[("peer", theirs)]).unwrap();
         report.add("heap", 23_649.0, "bytes").unwrap();
         let expected =
-            "| push | 16.0 ms | peer | 20.0 ms | **0.80** (0.65–0.85) |\n| heap | 23,600 bytes | | | |\n";
-        assert_eq!(report.markdown(), expected);
+            "| push | 16.0 ms | peer | 20.0 ms | **0.80** (0.65–0.85) |\n| heap | 23,600 bytes | | | |";
+        assert_eq!(report.table.rows.join("\n"), expected);
     }
 
     #[test]
@@ -148,7 +177,7 @@ mod tests {
 
     #[test]
     fn missing_and_infinite_samples_are_errors() {
-        let mut report = Report { markdown: String::new() };
+        let mut report = Report::default();
         assert!(report.add("heap", f64::NAN, "bytes").is_err());
         for samples in [vec![], vec![1.0, f64::INFINITY]] {
             let theirs = [("peer", Series::new(samples, "ms"))];

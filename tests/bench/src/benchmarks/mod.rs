@@ -19,6 +19,8 @@ mod throttled;
 pub(crate) use outage::OutageOptions;
 
 use crate::context::Context;
+use crate::page::Section;
+use crate::peers::Peer;
 use clap::ValueEnum;
 use tokio::runtime::{Builder, Runtime};
 
@@ -63,6 +65,35 @@ impl Benchmark {
         format!("{} (`{}`)", value.get_help().unwrap_or_default(), value.get_name())
     }
 
+    pub(crate) fn section(self) -> anyhow::Result<Section> {
+        Section::open(self.to_possible_value().unwrap_or_default().get_name(), self.title())
+    }
+
+    pub(crate) fn peers(self) -> &'static [Peer] {
+        match self {
+            Self::Nacos => &[Peer::Nacos],
+            Self::Outage | Self::Consul => &[Peer::Consul],
+            Self::Http | Self::Notify | Self::Memory => &[Peer::RNacos],
+            Self::Publish => &[Peer::RNacos, Peer::Etcd],
+            Self::Replicated => &[Peer::Etcd],
+            Self::Checks
+            | Self::Scale
+            | Self::Restart
+            | Self::Targets
+            | Self::Interfaces
+            | Self::Throttled
+            | Self::Lists => &[],
+        }
+    }
+
+    /// Returns whether it ignores `--rounds`.
+    pub(crate) fn runs_once(self) -> bool {
+        matches!(
+            self,
+            Self::Outage | Self::Memory | Self::Scale | Self::Restart | Self::Interfaces | Self::Throttled
+        )
+    }
+
     /// Builds what it needs besides the node.
     pub(crate) fn build(self) {
         if self == Self::Targets {
@@ -90,6 +121,18 @@ impl Benchmark {
             Self::Interfaces => Runtime::new()?.block_on(interfaces::run(context)),
             Self::Throttled => Runtime::new()?.block_on(throttled::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_has_a_section_for_each_benchmark() {
+        for benchmark in Benchmark::value_variants() {
+            benchmark.section().unwrap();
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::guest::GuestNode;
 use crate::context::Context;
+use crate::metrics::until_writes_end;
 use crate::process::CpuTime;
 use crate::report::grouped;
 use crate::wait::eventually;
@@ -18,6 +19,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     node.register(targets / INSTANCES_PER_SERVICE, INSTANCES_PER_SERVICE, CHECK_PORT).await?;
     // Every target has its first check within one interval.
     sleep(node.interval).await;
+    until_writes_end(&node.server, context.quiet_time()).await?;
 
     let before = node.lateness().await?;
     let (cpu, start) = (CpuTime::now(node.server.process.id())?, Instant::now());

@@ -12,10 +12,10 @@ const MAX_INSTANCES: usize = 200_000;
 #[derive(Debug, clap::Args)]
 pub(crate) struct OutageOptions {
     /// Run only this case of `outage`; can be repeated [default: all, with --quick cluster]
-    #[arg(long = "case", value_name = "NAME", conflicts_with = "update_page")]
+    #[arg(long = "case", value_name = "NAME")]
     pub(super) cases: Vec<Case>,
     /// Instances in an outage, a multiple of 100 [default: that of the case]
-    #[arg(long, value_name = "N", value_parser = parse_instances, conflicts_with = "update_page")]
+    #[arg(long, value_name = "N", value_parser = parse_instances)]
     pub(super) instances: Option<usize>,
 }
 

@@ -5,6 +5,7 @@ mod consoles;
 mod layout;
 mod lists;
 mod providers;
+mod summary;
 mod target;
 mod trial;
 mod visitors;
@@ -64,9 +65,16 @@ pub(super) async fn run(context: &mut Context, options: &OutageOptions) -> anyho
             Case::Small => Some((CONSUL, measure(context, case, layout, Side::Consul).await?)),
             _ => None,
         };
-        let title = format!("`{}`, {} instances", case.name(), grouped(layout.instances()));
-        if let Err(error) = report(context, &title, ours, theirs) {
-            failures.push(format!("{}: {error:#}", case.name()));
+        let name = format!("`{}`", case.name());
+        let instances = grouped(layout.instances());
+        let rows = std::iter::once((name.as_str(), &ours))
+            .chain(theirs.iter().map(|(peer, outcome)| (*peer, outcome)))
+            .filter(|(_, outcome)| !outcome.rows.is_empty())
+            .map(|(side, outcome)| summary::row(&format!("{side}, {instances}"), &outcome.rows))
+            .collect();
+        match report(context, &format!("{name}, {instances} instances"), ours, theirs) {
+            Ok(()) => context.report.summarise_case(summary::header(), rows)?,
+            Err(error) => failures.push(format!("{}: {error:#}", case.name())),
         }
     }
     anyhow::ensure!(failures.is_empty(), "{}", failures.join("; "));

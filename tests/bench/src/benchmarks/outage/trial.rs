@@ -8,7 +8,7 @@ use super::target::{PORT, Target};
 use super::visitors::Visitors;
 use crate::cluster::{LEADER, leader_and_follower};
 use crate::context::Context;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, until_writes_end};
 use crate::peers::CONSUL;
 use crate::process::{CpuTime, Server};
 use crate::report::mib;
@@ -20,6 +20,17 @@ use tokio::time::{Duration, Instant, sleep};
 
 /// Distance from a member's HTTP port to its port for other members.
 const CLUSTER_PORT_OFFSET: u16 = 1_001;
+
+pub(super) const DARK_HALF: &str = "the dark half is unhealthy";
+pub(super) const CRASH_DURING: &str = "a crash during the outage";
+pub(super) const ALL_BACK: &str = "all are back";
+pub(super) const CRASH_WITHOUT: &str = "a crash without the outage";
+pub(super) const CHECK_RATE: &str = "healthy checks";
+pub(super) const CHECK_CPU: &str = "CPU per healthy check";
+pub(super) const WRONGLY_UNHEALTHY: &str = "wrongly unhealthy";
+pub(super) const UNSERVED: &str = "a client was not served";
+pub(super) const ELECTIONS: &str = "leader elections";
+pub(super) const PEAK_MEMORY: &str = "peak memory of a server";
 
 #[derive(Debug)]
 pub(super) struct Row {
@@ -45,6 +56,9 @@ impl Trial<'_> {
         })
         .await?;
         sleep(self.context.size(self.case.warm_up(), Duration::ZERO)).await;
+        if servers[0].name == crate::node::NAME {
+            until_writes_end(&servers[0], self.context.quiet_time()).await?;
+        }
         self.healthy_checks(servers).await?;
         until_right(self.layout, &watched, Expected::AllHealthy, &mut Anomalies::default())
             .await
@@ -63,9 +77,9 @@ impl Trial<'_> {
         let anomalies = self.faults(&watched, lost).await?;
         let visits = visitors.finish().await;
 
-        self.add("wrongly unhealthy", anomalies.wrongly_unhealthy.len() as f64, "instances");
+        self.add(WRONGLY_UNHEALTHY, anomalies.wrongly_unhealthy.len() as f64, "instances");
         let unserved = visits.iter().filter(|visit| !visit.was_served).count();
-        self.add("a client was not served", (unserved + anomalies.failed_lists) as f64, "times");
+        self.add(UNSERVED, (unserved + anomalies.failed_lists) as f64, "times");
         if let Some(slowest) = visits.iter().map(|visit| visit.time).max() {
             self.add("slowest new client", slowest.as_secs_f64() * 1e3, "ms");
         }
@@ -76,13 +90,13 @@ impl Trial<'_> {
             self.add("slowest request of an overview", slowest.as_secs_f64() * 1e3, "ms");
         }
         if let Some(first_term) = first_term {
-            self.add("leader elections", term(&watched).await? - first_term, "times");
+            self.add(ELECTIONS, term(&watched).await? - first_term, "times");
         }
         // A JVM's peak only tells the size of its heap.
         if servers[0].name != crate::nacos::NAME {
             let peaks = servers.iter().map(|server| server.process.peak_memory());
             let peak = peaks.collect::<anyhow::Result<Vec<_>>>()?.into_iter().max().unwrap_or_default();
-            self.add("peak memory of a server", mib(peak), "MiB");
+            self.add(PEAK_MEMORY, mib(peak), "MiB");
         }
         Ok(())
     }
@@ -97,8 +111,8 @@ impl Trial<'_> {
         eventually("a check", async || Ok(self.target.checks() > before)).await?;
         let cpu = clocks.iter().map(CpuTime::elapsed).sum::<anyhow::Result<_>>()?;
         let round = Round::new(self.target.checks() - before, start.elapsed(), cpu);
-        self.add("healthy checks", round.rate, "per second");
-        self.add("CPU per healthy check", round.cpu_us, "µs");
+        self.add(CHECK_RATE, round.rate, "per second");
+        self.add(CHECK_CPU, round.cpu_us, "µs");
         Ok(())
     }
 
@@ -134,11 +148,10 @@ impl Trial<'_> {
             self.add(name, start.elapsed().as_secs_f64(), "s");
             anyhow::Ok(())
         };
-        step("the dark half is unhealthy", &go_dark, Expected::NoneHealthyOf(&[Fate::GoesDark])).await?;
-        step("a crash during the outage", &crash, Expected::NoneHealthyOf(&[Fate::GoesDark, Fate::Crashes]))
-            .await?;
-        step("all are back", &repair, Expected::AllHealthy).await?;
-        step("a crash without the outage", &crash, Expected::NoneHealthyOf(&[Fate::Crashes])).await?;
+        step(DARK_HALF, &go_dark, Expected::NoneHealthyOf(&[Fate::GoesDark])).await?;
+        step(CRASH_DURING, &crash, Expected::NoneHealthyOf(&[Fate::GoesDark, Fate::Crashes])).await?;
+        step(ALL_BACK, &repair, Expected::AllHealthy).await?;
+        step(CRASH_WITHOUT, &crash, Expected::NoneHealthyOf(&[Fate::Crashes])).await?;
         Ok(anomalies)
     }
 
