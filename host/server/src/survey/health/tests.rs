@@ -91,6 +91,14 @@ fn only_what_is_normal_in_a_rolling_change_is_a_warning() {
 }
 
 #[test]
+fn a_member_with_other_ephemeral_instances_is_a_problem() {
+    let health = compared(differing(Topic::EphemeralData), |_| ());
+    let text =
+        assert_findings(&health, &["instances-differ: 127.0.0.3:8848 differs from the others: detail"]);
+    assert!(text.contains("restart it"), "{text}");
+}
+
+#[test]
 fn a_member_that_is_down_is_one_problem() {
     let down = compared(differing(Topic::Unknown), |all| mark_down(&mut all[2]));
     let text = assert_findings(&down, &["member-down: 127.0.0.3:8848 is DOWN: unreachable"]);
