@@ -8,6 +8,7 @@ use crate::output::OutputArgs;
 use muster_api::members::{
     ClusterHealth, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport, StatusResponse,
 };
+use muster_api::reasons::ErrorReason;
 use muster_server::format_size;
 use serde::Deserialize;
 use serde_json::json;
@@ -45,7 +46,15 @@ pub(super) struct ClusterStatusArgs {
 
 pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
     let request = GetStatus { problems: true, ..GetStatus::of_cluster() };
-    let health = match runtime()?.block_on(status.server.call(&request))?.data {
+    let response = match runtime()?.block_on(status.server.call(&request)) {
+        Err(failure) if failure.error.has_reason(&ErrorReason::Forbidden) => {
+            return Err(Failure::failed(format!(
+                "{failure}\nFor the state of the services that you may read, run `muster incidents`."
+            )));
+        }
+        response => response?,
+    };
+    let health = match response.data {
         StatusResponse::Health(health) => health,
         StatusResponse::Members(_) => {
             return Err(Failure::failed(

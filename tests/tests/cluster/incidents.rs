@@ -4,7 +4,7 @@ use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, bootstrap_admin, cli, run_cli};
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::openapi::OpenApi;
-use muster_tests::process::run;
+use muster_tests::process::{Process, run};
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Grpc, Node, eventually};
@@ -72,6 +72,21 @@ fn provider(node: &Node, token: &str, zone: &str, port: u16) -> Grpc {
     client
 }
 
+fn check_unknown_is_not_shown_as_fine(node: &Node, token: &str) {
+    let cases: [(&[&str], i32, &str); 4] = [
+        (&["service", "list", "-n", "prod"], 0, "UNCHECKED DEFAULT_GROUP carts 2 2 0 0"),
+        (&["service", "list", "-n", "prod"], 0, "checked-cache 2 2 0 1"),
+        (&["incidents", "-n", "public"], 1, "public:*:naming/*"),
+        (&["status"], 1, "run `muster incidents`"),
+    ];
+    for (arguments, code, text) in cases {
+        let (status, output) =
+            Process::start(cli(node, arguments).env("MUSTER_TOKEN", token), None).finish(DEADLINE);
+        let words = output.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(status.code() == Some(code) && words.contains(text), "{arguments:?}: {output}");
+    }
+}
+
 #[test]
 fn team_sees_its_incident_and_blind_check_on_every_member_and_after_restarts() {
     let mut cluster = Cluster::start_with(3, settings);
@@ -103,6 +118,7 @@ fn team_sees_its_incident_and_blind_check_on_every_member_and_after_restarts() {
     let as_team = |arguments: &[&str]| run(cli(node, arguments).env("MUSTER_TOKEN", &token), DEADLINE);
     let list = as_team(&["instance", "list", "-n", "prod", "checked-cache"]);
     assert!(list.contains(" unchecked ") && list.contains(" warning "), "{list}");
+    check_unknown_is_not_shown_as_fine(node, &token);
 
     victim.end_stream();
     zone_b.set_status(500);

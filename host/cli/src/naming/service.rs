@@ -13,14 +13,15 @@ use muster_api::naming::{
     CheckSourceKind, CheckState, HealthChecker, ListNacosServices, ListedNacosService, NacosServiceSummary,
     Pairs, ServiceState,
 };
-use muster_api::views::ListServiceSummaries;
+use muster_api::views::{ListServiceSummaries, ServiceSummary};
 use muster_command::arguments::{pair, script_setting};
 use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
+use muster_core::concern::ConcernKind;
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
-use muster_core::naming::HealthSummary;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, NO_CHECKER};
+use muster_settings::MetadataOwner;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
@@ -165,6 +166,10 @@ pub(super) fn share(text: &str) -> Result<f64, &'static str> {
 }
 
 impl ServiceChanges {
+    fn warn_of_unknown_keys(&self) {
+        MetadataOwner::Service.warnings(self.metadata.iter().map(|(key, _)| key)).into_iter().for_each(warn);
+    }
+
     fn apply(&self, state: &mut ServiceState) {
         state.protect_threshold = self.protect_threshold.unwrap_or(state.protect_threshold);
         state.metadata.extend(self.metadata.iter().cloned());
@@ -224,8 +229,12 @@ async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<()
         pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
     });
     let summaries = health_summaries(scope, &namespace).await?;
+    let summary = |item: &NacosServiceSummary| {
+        summaries.get(&ServiceKey::new(&namespace, &item.group_name, &item.name))
+    };
+    let unchecked = |item: &NacosServiceSummary| summary(item).map(unchecked_instances);
     let counts = |item: &NacosServiceSummary| {
-        let health = summaries.get(&ServiceKey::new(&namespace, &item.group_name, &item.name));
+        let health = summary(item).map(|one| &one.health);
         health.map_or([None; 3], |one| {
             [one.disabled, one.pending.unwrap_or(0), one.held_back.unwrap_or(0)].map(Some)
         })
@@ -236,31 +245,42 @@ async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<()
         value["disabledInstanceCount"] = json!(disabled);
         value["pendingInstanceCount"] = json!(pending);
         value["heldBackInstanceCount"] = json!(held_back);
+        value["uncheckedInstanceCount"] = json!(unchecked(item));
         value
     };
     let mut columns = vec!["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"];
     if items.iter().map(counts).any(|[_, pending, held_back]| pending.max(held_back) > Some(0)) {
         columns.extend(["PENDING", "HELD-BACK"]);
     }
+    let width = columns.len();
+    let has_unchecked = items.iter().any(|item| unchecked(item) > Some(0));
+    columns.extend(has_unchecked.then_some("UNCHECKED"));
+    let cell = |count: Option<usize>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
     let to_row = |item: &NacosServiceSummary| {
         let total = item.ip_count.to_string();
         let healthy = item.healthy_instance_count.to_string();
         let mut row = vec![item.group_name.clone(), item.name.clone(), total, healthy];
-        row.extend(counts(item).map(|count| count.map_or_else(|| "?".into(), |count| count.to_string())));
-        row.truncate(columns.len());
+        row.extend(counts(item).map(cell));
+        row.truncate(width);
+        row.extend(has_unchecked.then(|| cell(unchecked(item))));
         row
     };
     output.table(&items.iter().map(to_json).collect::<Value>(), &columns, items.iter().map(to_row))
+}
+
+/// Counts the instances whose check gives no verdict, and which therefore keep their last health.
+fn unchecked_instances(service: &ServiceSummary) -> usize {
+    service.concerns.iter().filter(|one| one.kind == ConcernKind::Unchecked).map(|one| one.instances).sum()
 }
 
 /// Returns the counts of each service that Nacos's list lacks.
 async fn health_summaries(
     scope: &ScopeArgs,
     namespace: &str,
-) -> Result<HashMap<ServiceKey, HealthSummary>, Failure> {
+) -> Result<HashMap<ServiceKey, ServiceSummary>, Failure> {
     let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), ..Default::default() };
     let services = scope.server.call(&request).await?.data.services;
-    Ok(services.into_iter().map(|one| (one.name.0, one.health)).collect())
+    Ok(services.into_iter().map(|one| (one.name.0.clone(), one)).collect())
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
@@ -330,6 +350,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
 async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), Failure> {
     let client = service.client().await?;
     let mut state = ServiceState { ephemeral, ..ServiceState::default() };
+    changes.warn_of_unknown_keys();
     changes.apply(&mut state);
     client.send(&Request::save_service(&state, false)).await?;
     print_line(&format!("Created service {}.", client.label()));
@@ -346,6 +367,7 @@ async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[Stri
             .remove(key)
             .ok_or_else(|| Failure::failed(format!("service {} has no metadata {key}", client.label())))?;
     }
+    changes.warn_of_unknown_keys();
     changes.apply(&mut state);
     if (&state.metadata, state.protect_threshold) == (&before.metadata, before.protect_threshold) {
         print_line(&format!("Service {} is unchanged.", client.label()));
@@ -437,7 +459,7 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         if arguments.hide_failing == Some(true) {
             previous_release::admit_hide_failing(&client, cluster, &check).await?;
         }
-        check.checker.warning().into_iter().for_each(warn);
+        check.checker.warnings().into_iter().for_each(warn);
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
@@ -453,7 +475,8 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
             return Ok(());
         }
         // If the check is refused, saving it reports why.
-        if client.validate_check(cluster, &check.checker).await.is_ok() {
+        if let Ok(validated) = client.validate_check(cluster, &check.checker).await {
+            validated.warnings.into_iter().for_each(warn);
             all_pass =
                 dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
         }

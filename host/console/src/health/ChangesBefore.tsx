@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Schemas } from '../api/client';
 import { preciseTime } from '../lib/format';
+import { NamespaceName } from '../ui/Namespace';
 import { changeHref, changeTitle } from './changes';
 import { incidents as t } from './incidentText';
 
@@ -20,6 +21,12 @@ export function ChangesBefore({ changes, count, complete }: Schemas['GroupedInci
           <p>
             <a href={changeHref(change)}>{changeTitle(change)}</a>
             {change.author && t.by(change.author)}
+            {change.namespaceId && (
+              <small class="muted">
+                {' · '}
+                <NamespaceName id={change.namespaceId} />
+              </small>
+            )}
           </p>
         </li>
       ))}

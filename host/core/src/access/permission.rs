@@ -178,6 +178,12 @@ impl PermissionSet {
     pub fn allows_any(&self, action: Action, kind: ResourceKind) -> bool {
         self.0.iter().any(|rule| rule.permission.action.includes(action) && rule.resource.matches_kind(kind))
     }
+
+    pub(super) fn allows_any_in(&self, action: Action, kind: ResourceKind, namespace: &str) -> bool {
+        self.0.iter().any(|rule| {
+            rule.permission.action.includes(action) && rule.resource.matches_kind_in(kind, namespace)
+        })
+    }
 }
 
 #[cfg(test)]

@@ -156,6 +156,12 @@ impl Principal {
         self.anonymous.allows(action, kind) || self.account.as_ref().is_some_and(|account| account.is_admin)
     }
 
+    /// Returns whether `action` could be allowed on some resource of this kind in the namespace.
+    pub fn allows_any_in(&self, action: Action, kind: ResourceKind, namespace: &str) -> bool {
+        self.allows_all(action, kind)
+            || self.account.as_ref().is_some_and(|one| one.permissions.allows_any_in(action, kind, namespace))
+    }
+
     /// Returns whether `action` is allowed on the resource.
     pub fn allows(&self, action: Action, resource: &ResourceRef<'_>) -> bool {
         self.decide(action, resource).is_some()

@@ -85,9 +85,13 @@ impl ResourcePattern {
         self.kinds.contains(&resource_kind)
     }
 
+    /// Returns whether it matches some resources of this kind in the namespace.
+    pub(super) fn matches_kind_in(&self, kind: ResourceKind, namespace: &str) -> bool {
+        self.matches_kind(kind) && self.namespace.matches(namespace)
+    }
+
     pub(super) fn matches(&self, accessed: &ResourceRef<'_>) -> bool {
-        self.matches_kind(accessed.kind)
-            && self.namespace.matches(accessed.namespace)
+        self.matches_kind_in(accessed.kind, accessed.namespace)
             && self.group.matches(accessed.group)
             && self.name.matches(accessed.name)
     }

@@ -65,6 +65,11 @@ async fn incidents(call: &Call<'_>, request: ListIncidents) -> Result<IncidentLi
     let only = request.service_name.map(|name| ServiceKey::new(&namespace, &group, &name));
     if let Some(service) = &only {
         call.authorize_action(Action::Read, ResourceRef::from(service))?;
+    } else if !namespace.is_empty()
+        && !call.principal.allows_any_in(Action::Read, ResourceKind::Services, &namespace)
+    {
+        // An empty list would claim that the namespace has no incident.
+        call.authorize_action(Action::Read, ResourceRef::all_in(ResourceKind::Services, &namespace))?;
     }
     let found = examine_services(call, only).await?;
     let others = found.problems.iter().filter(|problem| !problem.is_covered());

@@ -6,6 +6,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 use muster_api::naming::{BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, format_address};
 use muster_core::ServiceKey;
 use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
+use muster_core::facts::LIKELY_MISTAKE;
 use muster_core::health::CheckRules;
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::CoveredInstance;
@@ -37,6 +38,7 @@ pub(super) async fn run(
         exists: row.previous.is_some(),
         stored: row.previous == row.check,
         room: Some(MAX_CHECK_BINDINGS.saturating_sub(bound)),
+        warnings: Vec::new(),
         services: Vec::new(),
     };
     let rules = Arc::new(CheckRules::clone(&current).with_binding(&scope.id(), Some(row)));
@@ -77,7 +79,7 @@ pub(super) async fn run(
     }
     tokio::select! {
         () = deadline => {}
-        () = probe_all(call, &selected, jobs, &mut result.services), if time_limit > 0 => {}
+        () = probe_all(call, &selected, jobs, &mut result), if time_limit > 0 => {}
     }
     Ok(result)
 }
@@ -92,7 +94,7 @@ fn services_in(call: &Call<'_>, scope: &BindingScope) -> Vec<ServiceKey> {
     keys
 }
 
-async fn probe_all(call: &Call<'_>, check: &SelectedCheck, jobs: Vec<Job>, services: &mut [ComparedService]) {
+async fn probe_all(call: &Call<'_>, check: &SelectedCheck, jobs: Vec<Job>, result: &mut BindingComparison) {
     if jobs.is_empty() {
         return;
     }
@@ -105,7 +107,12 @@ async fn probe_all(call: &Call<'_>, check: &SelectedCheck, jobs: Vec<Job>, servi
     let mut verdicts = probes.buffer_unordered(CONCURRENCY).boxed();
     while let Some(probed) = verdicts.next().await {
         if let Some(((position, _, covered), verdict)) = probed {
-            count(&mut services[position], check, &covered, &verdict);
+            count(&mut result.services[position], check, &covered, &verdict);
+            // One example is enough, since all instances run the same check.
+            if result.warnings.is_empty() {
+                let mistake = verdict.facts.into_iter().find(|(name, _)| name == LIKELY_MISTAKE);
+                result.warnings.extend(mistake.map(|(_, message)| message));
+            }
         }
     }
 }
@@ -130,7 +137,12 @@ async fn probe(
 fn count(service: &mut ComparedService, check: &SelectedCheck, covered: &CoveredInstance, verdict: &Verdict) {
     let describe = || {
         let address = format_address(&covered.instance.ip, check.port_of(&covered.instance));
-        format!("{address}: {} {}", verdict.code, verdict.message).trim_end().to_owned()
+        let Verdict { code, message, .. } = verdict;
+        if message.is_empty() {
+            format!("{address}: {code}")
+        } else {
+            format!("{address}: {code} ({message})")
+        }
     };
     service.not_probed -= 1;
     match verdict.outcome {
