@@ -1,10 +1,12 @@
 //! Errors of rollout commands.
 
 use crate::plugins::PluginStoreError;
+use muster_api::reasons::ErrorReason;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::PromoteError;
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
+use std::collections::BTreeMap;
 
 /// Error returned when a rollout command fails.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +44,53 @@ pub enum RolloutError {
     NoPrevious {
         /// Plugin name.
         name: String,
+    },
+    /// No version has the requested digest.
+    #[error(
+        "no known version of {name} has that digest; pass at least 7 digits of a sha256 from \
+         `muster plugin status {name} --cluster`"
+    )]
+    UnknownDigest {
+        /// Plugin name.
+        name: String,
+    },
+    /// A rollback may mean several versions.
+    #[error(
+        "{name} was not rolled back: several versions may be meant. See `muster plugin status {name} \
+         --cluster`, and pass one of these with --digest: {}",
+        digests.join(", ")
+    )]
+    AmbiguousVersion {
+        /// Plugin name.
+        name: String,
+        /// The versions.
+        digests: Vec<String>,
+    },
+    /// The version to withdraw has a successor.
+    #[error("{name} was not rolled back: another version is being rolled out; roll that one back first")]
+    NotLatest {
+        /// Plugin name.
+        name: String,
+    },
+    /// Every member that uses the version has refused its rollback.
+    #[error("{}", by_cause(remaining))]
+    RollbackRefused {
+        /// Each member with its cause.
+        remaining: Vec<(String, String)>,
+    },
+    /// Some members may still use the withdrawn version.
+    #[error(
+        "the rollback of {name} is unfinished. Only these members may still use the version: {}. Once that \
+         is fixed, run `muster plugin rollback {name} --digest {digest}`",
+        by_cause(remaining)
+    )]
+    RollbackUnfinished {
+        /// Plugin name.
+        name: String,
+        /// The version.
+        digest: String,
+        /// Each member with its cause.
+        remaining: Vec<(String, String)>,
     },
     /// The version is already active.
     #[error("this version of {name} is already active")]
@@ -102,6 +151,15 @@ pub enum RolloutError {
     Stopping,
 }
 
+fn by_cause(members: &[(String, String)]) -> String {
+    let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (member, cause) in members {
+        groups.entry(cause).or_default().push(member);
+    }
+    let parts = groups.iter().map(|(cause, members)| format!("{}: {cause}", members.join(", ")));
+    parts.collect::<Vec<_>>().join("; ")
+}
+
 fn kind_suffix(kind: Option<PluginKind>) -> String {
     kind.map(|kind| format!(" among the {}s", kind.world())).unwrap_or_default()
 }
@@ -115,10 +173,17 @@ impl From<RolloutError> for ApiError {
             | RolloutError::NotPromotable { .. }
             | RolloutError::NoPrevious { .. }
             | RolloutError::PreviousRejectsSettings { .. }
+            | RolloutError::UnknownDigest { .. }
+            | RolloutError::AmbiguousVersion { .. }
+            | RolloutError::NotLatest { .. }
+            | RolloutError::RollbackRefused { .. }
             | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
             RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
+            // Not 503, which tells a proxy that another member may take the request.
+            RolloutError::RollbackUnfinished { ref digest, .. } => Self::server_error(&error)
+                .with_reason(&ErrorReason::RollbackUnfinished { digest: digest.clone() }),
             RolloutError::Store(_) => Self::internal(&error),
             RolloutError::Propose(ref cause) => Self::unavailable(&error).with_reason(&cause.kind()),
             RolloutError::Busy | RolloutError::Stopping => Self::unavailable(&error),

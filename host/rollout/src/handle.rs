@@ -4,6 +4,7 @@ use crate::directory_watcher::DirectoryStatus;
 use crate::error::RolloutError;
 use crate::package::PluginPackage;
 use crate::plugins::PluginIdentity;
+use crate::rollback_target::RollbackTarget;
 use crate::status::RolloutView;
 use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
@@ -38,8 +39,8 @@ pub enum RolloutRequest {
     },
     /// Accept the differences of the candidate.
     Accept,
-    /// Withdraw the candidate, or restore the previous version.
-    RollBack,
+    /// Withdraw the candidate, or restore the previous version. Does nothing if the target is not in use.
+    RollBack(Option<RollbackTarget>),
     /// Quarantine the plugin, or release it.
     SetDisabled(bool),
     /// Record a file loaded by the lookup switch as the active version.
@@ -113,8 +114,17 @@ impl RolloutHandle {
         identity: PluginIdentity,
         request: RolloutRequest,
     ) -> Result<(), RolloutError> {
-        let (reply, response) = oneshot::channel();
         let actor = AuditContext::current().map(|audit| audit.actor().clone());
+        self.submit_as(actor, identity, request).await
+    }
+
+    pub(crate) async fn submit_as(
+        &self,
+        actor: Option<AuditActor>,
+        identity: PluginIdentity,
+        request: RolloutRequest,
+    ) -> Result<(), RolloutError> {
+        let (reply, response) = oneshot::channel();
         self.0.commands.try_send(RolloutCommand { identity, request, actor, reply }).map_err(|error| {
             match error {
                 mpsc::error::TrySendError::Full(_) => RolloutError::Busy,

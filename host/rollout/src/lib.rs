@@ -23,6 +23,7 @@
 //! - `preparation`, `validation`: fetch, compile and validate a candidate.
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
+//! - `rollback_target`, `withdrawal`: the version that an operator rolls back, and the members' part.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
 //! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins
 //!   that keep failing.
@@ -49,12 +50,14 @@ pub mod plugins;
 mod preparation;
 mod registry;
 mod report;
+mod rollback_target;
 mod selection;
 mod status;
 mod task;
 mod trial;
 mod validation;
 mod version_store;
+mod withdrawal;
 
 pub use backup::{PluginBackupError, PluginRestore};
 pub use call_input::CallInput;
@@ -66,6 +69,7 @@ pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, SKIPPED_FILES, VersionReporter, VersionsRequest};
+pub use rollback_target::RollbackTarget;
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;

@@ -117,6 +117,70 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
     for node in cluster.all() {
         wait_output(node, "plugin status guest", 0, &["shadow: runs", "active, replacing"]);
     }
+    check_one_rollback_reaches_both(&mut cluster, other);
+}
+
+/// Sends every command to the first member, while `other` is down and after it has returned.
+fn check_one_rollback_reaches_both(cluster: &mut Cluster, other: &str) {
+    let manifest = |node: &Node| {
+        let plugins = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
+        plugins[0]["versions"][0]["manifestSha256"].clone()
+    };
+    let roll_back = |node: &Node, options: &[&str], code: i32, text: &str| {
+        let (found, output) = lookup::muster(node, &[&["plugin", "rollback", "guest"], options].concat());
+        assert!(found == Some(code) && output.contains(text), "{options:?}: {output}");
+        output
+    };
+    let second = manifest(cluster.node(0));
+    cluster.stop(1);
+    let output = roll_back(cluster.node(0), &[], 1, &format!("{other}: unreachable"));
+    let digest = output.split("--digest ").nth(1).and_then(|rest| rest.split('`').next()).expect("a digest");
+    let first = manifest(cluster.node(0));
+    assert_ne!(first, second);
+    roll_back(cluster.node(0), &[], 1, digest);
+
+    cluster.revive(1);
+    cluster.all().for_each(wait_writable);
+    assert_eq!(manifest(cluster.node(1)), second);
+    roll_back(cluster.node(0), &[], 0, "rolled back");
+    roll_back(cluster.node(0), &["--digest", digest], 0, "rolled back");
+    roll_back(cluster.node(0), &["--digest", "0000000"], 1, "no known version");
+    roll_back(cluster.node(0), &[], 1, "no previous version");
+    assert!(cluster.all().all(|node| manifest(node) == first));
+    wait_output(cluster.node(1), "plugin status guest", 0, &["rollback requested by"]);
+}
+
+#[test]
+fn a_second_rollback_does_not_undo_the_repair_of_a_member() {
+    let directories = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
+    write_plugin(&directories[0], CHECK, "connects");
+    let next = Cell::new(0);
+    let cluster = Cluster::start_with(2, |config| {
+        let directory = directories[next.replace(1)].path().to_string_lossy();
+        short_stages(config).text("plugins", "unsigned", "warn").text("plugins", "directory", &directory)
+    });
+    cluster.all().for_each(wait_writable);
+    let install = |index: usize, manifest: &str| {
+        let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(manifest));
+        let stored = cluster.node(index).send(&Request::new("POST", path).wasm(component("connects"))).data();
+        // A member that already runs the version must first have seen its rollout.
+        for node in [cluster.node(1), cluster.node(0)] {
+            eventually(START_DEADLINE, || {
+                let plugin = &node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0];
+                let is_installed = plugin["versions"][0]["manifestSha256"] == stored["manifestSha256"];
+                ensure(is_installed && plugin["rollout"].is_null(), || plugin.to_string())
+            });
+        }
+    };
+    let rollback = "/nacos/v3/admin/muster/plugins/rollback?name=guest";
+    install(0, &format!("{CHECK}# the faulty version"));
+    cluster.node(0).post(rollback).data();
+    // The second member never had the first version.
+    install(1, CHECK);
+    for node in cluster.all() {
+        let refused = node.post(rollback);
+        assert!(refused.body.contains("no previous version"), "{refused:?}");
+    }
 }
 
 #[test]

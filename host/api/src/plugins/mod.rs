@@ -27,6 +27,7 @@ routes! {
     AcceptPlugin: Post "/v3/admin/muster/plugins/accept", Write Plugins => String;
     PromotePlugin: Post "/v3/admin/muster/plugins/rollout", Write Plugins => String;
     RollBackPlugin: Post "/v3/admin/muster/plugins/rollback", Write Plugins => String;
+    WithdrawPluginVersion: Post "/v3/admin/muster/plugins/withdraw", Write Plugins => String;
     QuarantinePlugin: Post "/v3/admin/muster/plugins/quarantine", Write Plugins => String;
     ListPluginGrants: Get "/v3/admin/muster/plugins/grants", Read Plugins => Vec<PluginGrants>;
     GrantPluginAccess: Post "/v3/admin/muster/plugins/grant", Write Plugins => PluginGrants;
@@ -107,6 +108,15 @@ types! {
     pub struct RollBackPlugin {
         #[serde(flatten)]
         pub plugin: PluginParams,
+    }
+
+    /// Roll back one version on all members that use it. Safe to repeat.
+    // Not a parameter of `rollback`: 0.6.0 would ignore it, and withdraw another version.
+    pub struct WithdrawPluginVersion {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+        /// At least 7 digits of its `sha256`. If versions share that, append `-` and the `manifestSha256`.
+        pub digest: String,
     }
 
     /// Stop calling a plugin on all members, or release it.

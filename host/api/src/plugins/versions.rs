@@ -52,8 +52,8 @@ types! {
         /// Null if the member did not report them; releases before 0.6.0 do not.
         #[serde(default)]
         pub skipped_files: Option<Vec<SkippedPluginFile>>,
-        /// Whether the member rolls out one of these plugins by itself, so that a command reaches no other
-        /// member. Only the responding member reports it, since 0.6.0, for plugins that had a rollout.
+        /// Whether the member rolls out one of these plugins by itself, and not through Raft.
+        /// Only the responding member reports it, since 0.6.0, for plugins that had a rollout.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub local_rollout: Option<bool>,
     }
@@ -187,6 +187,14 @@ codes! {
         #[serde(other)]
         #[schemars(skip)]
         Unknown,
+    }
+}
+
+impl PluginVersions {
+    /// Returns the active version, and then the candidate.
+    pub fn in_use(&self) -> impl Iterator<Item = &PluginVersion> {
+        use PluginVersionState::{Failed, Withdrawn};
+        self.versions.iter().filter(|version| !matches!(version.state, Failed | Withdrawn))
     }
 }
 

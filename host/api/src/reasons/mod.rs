@@ -132,6 +132,9 @@ pub enum ErrorReason {
     /// Some members did not confirm the copied instances. The others have them.
     MembersNotSeeded,
 
+    /// Some members may still use the plugin version with this digest. Withdraw it again.
+    RollbackUnfinished { digest: String },
+
     /// One edit of a change is refused, so none was made.
     EditRefused { config: String, cause: Box<ErrorReason> },
     /// A change of several configurations has more than this many edits or bytes.

@@ -37,6 +37,8 @@ impl Decision {
                           --cluster` still shows a difference, install that version's files again, with \
                           --server set to that member.";
             (REPLICATED_WAITS, advice)
+        } else if matches!(self, Self::RollBack) {
+            (1, "Repeat it with --server set to a member that runs 0.7.0 or later, or that needs it.")
         } else {
             let advice = "Each member rolls out an unsigned file by itself. Repeat the command with --server \
                           for each member that needs it, not through a load balancer.";
@@ -69,7 +71,12 @@ impl Decision {
         let is_applied = match self {
             Self::Accept => all().all(|plugin| !has_candidate(plugin) || is_accepted(plugin)),
             Self::Promote => !all().any(has_candidate),
-            Self::Install | Self::RollBack => has_one_version,
+            Self::Install => has_one_version,
+            // A member on 0.6.0 does not pass a rollback on.
+            Self::RollBack => all().filter_map(withdrawn).all(|version| {
+                let gone = (version.sha256.as_str(), version.manifest_sha256.as_deref());
+                all().all(|plugin| digests(plugin) != Some(gone))
+            }),
         };
         is_applied && members.iter().all(|member| member.plugins.is_some())
     }
@@ -96,18 +103,18 @@ async fn read_members(
     Ok(members)
 }
 
-/// Returns the active version, and then the candidate.
-fn in_use(plugin: &PluginVersions) -> impl Iterator<Item = &PluginVersion> {
-    plugin.versions.iter().filter(|version| !matches!(version.state, State::Failed | State::Withdrawn))
+/// Returns the version that a member last rolled back, unless that version had failed.
+pub(super) fn withdrawn(plugin: &PluginVersions) -> Option<&PluginVersion> {
+    plugin.versions.get(plugin.in_use().count()).filter(|version| version.state == State::Withdrawn)
 }
 
 /// Returns the digests of the version that a member runs once its rollout is over.
 fn digests(plugin: &PluginVersions) -> Option<(&str, Option<&str>)> {
-    in_use(plugin).last().map(|version| (version.sha256.as_str(), version.manifest_sha256.as_deref()))
+    plugin.in_use().last().map(|version| (version.sha256.as_str(), version.manifest_sha256.as_deref()))
 }
 
 fn has_candidate(plugin: &PluginVersions) -> bool {
-    in_use(plugin).any(|version| !matches!(version.state, State::Active | State::Quarantined))
+    plugin.in_use().any(|version| !matches!(version.state, State::Active | State::Quarantined))
 }
 
 fn is_accepted(plugin: &PluginVersions) -> bool {
@@ -122,7 +129,7 @@ fn describe(members: &[MemberPlugins]) -> String {
     };
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for member in members {
-        let versions: Vec<_> = plugins(member).iter().flat_map(in_use).map(label).collect();
+        let versions: Vec<_> = plugins(member).iter().flat_map(PluginVersions::in_use).map(label).collect();
         let summary = match &member.plugins {
             None => "not known".to_owned(),
             Some(_) if versions.is_empty() => "no version".to_owned(),
@@ -166,6 +173,15 @@ mod tests {
         };
         assert!(is_complete(&[("old", State::Active)]) && is_complete(&[]));
         assert!(!is_complete(&[("new", State::Active)]));
+    }
+
+    #[test]
+    fn a_local_rollback_is_complete_once_no_member_uses_the_version() {
+        let done = member(true, &[("old", State::Active), ("new", State::Withdrawn)]);
+        let is_complete =
+            |other: &[(&str, State)]| Decision::RollBack.is_complete(&[done.clone(), member(true, other)]);
+        assert!(is_complete(&[("unrelated", State::Active)]));
+        assert!(!is_complete(&[("new", State::Active)]) && !is_complete(&[]));
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(super) enum Command {
     /// Promote the candidate to its next stage, or directly to active
     Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version
-    Rollback(versions::PluginNameArgs),
+    Rollback(versions::RollbackArgs),
     /// Stop calling a plugin until --release; its instances keep their current health
     Quarantine(versions::QuarantineArgs),
     /// Grant a health check access to hosts and secrets, on all members

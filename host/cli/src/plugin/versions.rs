@@ -4,7 +4,7 @@
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
-use super::decision::Decision;
+use super::decision::{Decision, withdrawn};
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
@@ -14,7 +14,7 @@ use muster_api::common::Verbatim;
 use muster_api::plugins::{
     AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, PluginParams,
     PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin, QuarantinePlugin,
-    RollBackPlugin,
+    RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_rollout::PluginPackage;
 use std::path::PathBuf;
@@ -62,6 +62,15 @@ pub(crate) struct PromoteArgs {
 }
 
 #[derive(Debug, clap::Args)]
+pub(crate) struct RollbackArgs {
+    #[command(flatten)]
+    plugin: PluginNameArgs,
+    /// Withdraw only the version with this sha256, which is safe to repeat [default: the latest version]
+    #[arg(long, value_name = "DIGEST")]
+    digest: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
 pub(crate) struct QuarantineArgs {
     #[command(flatten)]
     plugin: PluginNameArgs,
@@ -93,7 +102,11 @@ impl PluginNameArgs {
     fn decide(&self, command: &impl Route, decision: Decision) -> Result<u8, Failure> {
         runtime()?.block_on(async {
             self.server.call(command).await?;
-            let members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
+            let mut members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
+            if matches!(decision, Decision::RollBack) {
+                // The responding member may never have had the version.
+                members.sort_by_key(|one| availability::plugins(one).iter().find_map(withdrawn).is_none());
+            }
             self.print(
                 members.iter().map(availability::plugins).find(|all| !all.is_empty()).unwrap_or_default(),
             )
@@ -230,8 +243,20 @@ pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Fa
     plugin.decide(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) }, Decision::Promote)
 }
 
-pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::RollBack)
+pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result<u8, Failure> {
+    let Some(digest) = digest.clone() else {
+        return plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::RollBack);
+    };
+    match plugin.decide(&WithdrawPluginVersion { plugin: plugin.params(), digest }, Decision::RollBack) {
+        Err(Failure::Request(failure))
+            if failure.error.is_unknown_route() && !failure.error.is_not_found() =>
+        {
+            Err(Failure::failed(
+                "nothing was rolled back: --digest needs a node of 0.7.0 or later; pass one with --server",
+            ))
+        }
+        result => result,
+    }
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {

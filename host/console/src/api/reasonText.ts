@@ -132,6 +132,8 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'drain-unfinished': [(_, message) => `可能只下线了部分实例，请重试。节点返回：${message}`],
   'members-not-seeded': ['部分节点没有响应，可能缺少复制的实例。'],
 
+  'rollback-unfinished': [(_, message) => `回滚尚未完成，部分节点可能仍在使用此版本。节点返回：${message}`],
+
   'edit-refused': [editText, editText],
   'change-too-large': [({ edits, bytes }) => `包含多个配置的变更最多 ${edits} 项、${mebibytes(bytes)}，请拆分后再试。`],
   'config-changed': [

@@ -1,21 +1,26 @@
 //! `/v3/admin/muster/plugins`: lists plugins and controls their rollouts.
 
 use super::PluginApi;
+use crate::rollback_target::{self, RollbackTarget};
 use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, SKIPPED_FILES, VersionsRequest};
 use bytes::Bytes;
 use muster_api::plugins::{
     AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
     PluginParams, PluginVersionList, PluginVersions, PromotePlugin, QuarantinePlugin, RollBackPlugin,
+    WithdrawPluginVersion,
 };
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::plugin::PluginKind;
 use muster_protocols::http::{ApiError, HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
+use muster_raft::AuditContext;
 use muster_trust as trust;
 use std::time::Duration;
 
 /// Timeout of a request to another member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Keeps a lost quorum from delaying the response to a rollback.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     route!(table, V3, ListPlugins => plugins);
@@ -24,6 +29,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     route!(table, V3, PromotePlugin => async promote);
     route!(table, V3, AcceptPlugin => async accept);
     route!(table, V3, RollBackPlugin => async roll_back);
+    route!(table, V3, WithdrawPluginVersion => async withdraw);
     route!(table, V3, QuarantinePlugin => async quarantine);
 }
 
@@ -129,7 +135,85 @@ async fn accept(call: &HttpCall<'_, PluginApi>, request: AcceptPlugin) -> Result
 }
 
 async fn roll_back(call: &HttpCall<'_, PluginApi>, request: RollBackPlugin) -> Result<String, ApiError> {
-    submit(call, request.plugin, RolloutRequest::RollBack).await
+    roll_back_version(call, request.plugin, None).await
+}
+
+async fn withdraw(
+    call: &HttpCall<'_, PluginApi>,
+    request: WithdrawPluginVersion,
+) -> Result<String, ApiError> {
+    roll_back_version(call, request.plugin, Some(&request.digest)).await
+}
+
+/// Withdraws the version with this digest, or else the latest one, on all members.
+async fn roll_back_version(
+    call: &HttpCall<'_, PluginApi>,
+    plugin: PluginParams,
+    digest: Option<&str>,
+) -> Result<String, ApiError> {
+    let PluginApi { rollouts, peers, plugin_status, .. } = call.app;
+    let name = plugin.name.clone();
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &name))?;
+    let own = plugin_status.versions(Some(&name));
+    let is_replicated = plugin_id(&plugin, &own).is_ok_and(|(kind, _)| {
+        rollouts.views().iter().any(|view| view.kind == kind && view.name == name && !view.is_local)
+    });
+    if is_replicated || peers.is_standalone() {
+        let identity = plugin_id(&plugin, &own)?;
+        let target = select_target(&identity, &own, digest, true)?.filter(|_| digest.is_some());
+        rollouts.submit(identity, RolloutRequest::RollBack(target)).await?;
+        return Ok("ok".into());
+    }
+    let request = VersionsRequest { name: Some(name.clone()) };
+    let members = peers.gather(PLUGIN_VERSIONS, &request, std::future::ready(Some(own))).await;
+    let all: Vec<PluginVersions> = members.value.iter().flat_map(|member| member.value.clone()).collect();
+    let identity = plugin_id(&plugin, &all)?;
+    let target = select_target(&identity, &all, digest, members.missing.is_empty())?;
+    let target = target.ok_or(RolloutError::NoPrevious { name })?;
+    let reports: Vec<_> = members
+        .value
+        .iter()
+        .map(|one| (one.member.as_str(), one.value.iter().any(|plugin| target.is_used_by(plugin))))
+        .collect();
+    let result = rollouts.withdraw_everywhere(peers, identity, target, &reports).await;
+    if let Err(RolloutError::RollbackUnfinished { name, digest, .. }) = &result {
+        audit_unfinished(call.app, name, digest).await;
+    }
+    result?;
+    Ok("ok".into())
+}
+
+/// Records a rollback that some members may have executed. The front end audits only successful requests.
+async fn audit_unfinished(api: &PluginApi, name: &str, digest: &str) {
+    let Some(audit) = AuditContext::current() else { return };
+    let note = format!("unfinished rollback of the plugin {name}, version {digest}");
+    let write = tokio::time::timeout(AUDIT_TIMEOUT, api.context.store.audit_note(audit, &note));
+    if !matches!(write.await, Ok(Ok(()))) {
+        tracing::warn!(plugin = name, digest, "failed to write an unfinished rollback to the audit log");
+    }
+}
+
+/// Returns `None` if only a bundled version is in use, or none.
+fn select_target(
+    (kind, name): &(PluginKind, String),
+    reports: &[PluginVersions],
+    digest: Option<&str>,
+    have_all_reported: bool,
+) -> Result<Option<RollbackTarget>, RolloutError> {
+    let members: Vec<_> = reports.iter().filter(|plugin| plugin.kind == kind.world()).collect();
+    let mut found = match digest {
+        Some(digest) => rollback_target::by_digest(&members, digest),
+        None => rollback_target::by_default(&members, have_all_reported),
+    };
+    let name = name.clone();
+    match found.len() {
+        0 if digest.is_some() => Err(RolloutError::UnknownDigest { name }),
+        0 | 1 => Ok(found.pop_first()),
+        _ => Err(RolloutError::AmbiguousVersion {
+            name,
+            digests: found.iter().map(ToString::to_string).collect(),
+        }),
+    }
 }
 
 async fn quarantine(call: &HttpCall<'_, PluginApi>, request: QuarantinePlugin) -> Result<String, ApiError> {
@@ -141,15 +225,15 @@ async fn submit(
     plugin: PluginParams,
     request: RolloutRequest,
 ) -> Result<String, ApiError> {
-    let identity = plugin_id(call, plugin)?;
+    let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
     call.app.rollouts.submit(identity, request).await?;
     Ok("ok".into())
 }
 
-/// Resolves a name and an optional kind to one plugin.
-fn plugin_id(call: &HttpCall<'_, PluginApi>, plugin: PluginParams) -> Result<(PluginKind, String), ApiError> {
-    let PluginParams { name, kind } = plugin;
+/// Resolves a name and an optional kind to one of the `known` plugins.
+fn plugin_id(plugin: &PluginParams, known: &[PluginVersions]) -> Result<(PluginKind, String), ApiError> {
+    let PluginParams { name, kind } = plugin.clone();
     let kind = kind.as_deref().map(|kind_name| {
         let unknown = || {
             ApiError::illegal(
@@ -159,12 +243,10 @@ fn plugin_id(call: &HttpCall<'_, PluginApi>, plugin: PluginParams) -> Result<(Pl
         PluginKind::from_world(kind_name).ok_or_else(unknown)
     });
     let kind = kind.transpose()?;
-    let loaded = call.app.context.plugins.list().into_iter().map(|info| (info.kind, info.name));
-    let views = call.app.rollouts.views();
-    let candidates = views.iter().map(|view| (view.kind, view.name.clone()));
+    let known = known.iter().filter_map(|one| Some((PluginKind::from_world(&one.kind)?, one.name.clone())));
     let matches =
         |identity: &(PluginKind, String)| identity.1 == name && kind.is_none_or(|kind| kind == identity.0);
-    let mut found: Vec<_> = loaded.chain(candidates).filter(matches).collect();
+    let mut found: Vec<_> = known.filter(matches).collect();
     found.sort_unstable();
     found.dedup();
     match found.len() {

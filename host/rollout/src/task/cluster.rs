@@ -4,6 +4,7 @@
 use crate::RolloutError;
 use crate::candidate::{PluginRollouts, RolloutScope};
 use crate::handle::ReplySender;
+use crate::history::HistoryEvent;
 use crate::package::VersionOrigin;
 use crate::plugins::PluginIdentity;
 use crate::registry::RolloutRegistry;
@@ -171,11 +172,25 @@ impl RolloutTask {
         let is_local = candidate.is_some_and(|candidate| candidate.scope == RolloutScope::Local);
         match self.context.desired.get(identity).filter(|row| row.active.is_some() && !is_local) {
             None => Ok(None),
-            Some(row) if row.has_previous => {
+            Some(row) if row.has_previous && !self.completes_rollback(identity, &row) => {
                 Ok(Some(PluginOp::RollBack { serial: row.active_serial, by: None, reason: reason() }))
             }
             Some(_) => Err(RolloutError::NoPrevious { name: identity.1.clone() }),
         }
+    }
+
+    /// Returns whether the active version was installed for a member that could not follow a rollback.
+    /// Undoing that would return that member to the withdrawn version.
+    fn completes_rollback(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> bool {
+        let withdrawn = row.rolled_back.as_ref().filter(|one| one.was_active && row.previous.is_none());
+        let entry = self.store.get(identity).filter(|entry| entry.active == row.active);
+        withdrawn.zip(entry).is_some_and(|(withdrawn, entry)| {
+            if entry.has_previous {
+                entry.previous.as_ref() == Some(&withdrawn.version)
+            } else {
+                self.plugins.get(identity).is_some_and(|plugin| plugin.history.contains(&withdrawn.version))
+            }
+        })
     }
 
     // Replicated state.
@@ -207,6 +222,7 @@ impl RolloutTask {
             }
         }
         self.reconcile_disabled(identity, row.disabled).await;
+        self.drop_redundant_candidate(identity, &row).await;
         self.reconcile_active(identity, &row).await;
         self.reconcile_candidate(identity, &row).await;
         if identity.0 == PluginKind::PushFilter {
@@ -223,6 +239,21 @@ impl RolloutTask {
         self.save().await;
         self.context.registry.push_filtered_lists(identity).await;
         tracing::warn!(plugin = identity.1, disabled, "plugin quarantine changed");
+    }
+
+    /// Ends the rollout of a version that the cluster has activated, and that this member ran before.
+    async fn drop_redundant_candidate(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        let is_active = self.store.get(identity).is_some_and(|entry| entry.active == row.active);
+        let Some(plugin) = self.plugins.get_mut(identity).filter(|_| is_active) else { return };
+        let redundant = plugin.candidate.take_if(|one| one.cluster_serial() == Some(row.active_serial));
+        let Some(candidate) = redundant else { return };
+        plugin.history.record(&candidate.digests, self.context.clock.date(), HistoryEvent::Restored);
+        self.end_trial(identity);
+        if let Some(version) = &candidate.version {
+            version.retire();
+        }
+        self.store.entry(identity, candidate.origin).clear_candidate();
+        self.save().await;
     }
 
     async fn reconcile_active(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {

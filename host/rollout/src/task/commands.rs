@@ -16,6 +16,14 @@ impl RolloutTask {
         &mut self,
         RolloutCommand { identity, request, actor, reply }: RolloutCommand,
     ) {
+        if let RolloutRequest::RollBack(Some(target)) = &request {
+            let is_needed = self.needs_rollback(&identity, target);
+            if !matches!(is_needed, Ok(true)) {
+                // The caller may have gone.
+                let _ = reply.send(is_needed.map(drop));
+                return;
+            }
+        }
         let installers = self.installers.clone();
         let entry = self.request_entry(&identity, &request, actor);
         let action = match request {
@@ -27,7 +35,7 @@ impl RolloutTask {
             }
             RolloutRequest::Promote { to_active } => self.promote(&identity, to_active),
             RolloutRequest::Accept => self.accept(&identity),
-            RolloutRequest::RollBack => self.roll_back(&identity).await,
+            RolloutRequest::RollBack(_) => self.roll_back(&identity).await,
             RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
             RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
         };

@@ -46,7 +46,7 @@ impl RolloutTask {
             RolloutRequest::Promote { to_active: false } => OperatorAction::Promote,
             RolloutRequest::Promote { to_active: true } => OperatorAction::Activate,
             RolloutRequest::Accept => OperatorAction::Accept,
-            RolloutRequest::RollBack => OperatorAction::RollBack,
+            RolloutRequest::RollBack(_) => OperatorAction::RollBack,
             RolloutRequest::SetDisabled(true) => OperatorAction::Quarantine,
             RolloutRequest::SetDisabled(false) => OperatorAction::Release,
         };

@@ -7,6 +7,7 @@ use crate::history::HistoryEvent;
 use crate::package::{VersionOrigin, check_trust};
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::format_error_chain;
+use crate::rollback_target::RollbackTarget;
 use crate::status::RollbackRecord;
 use crate::version_store::signing_statement;
 use muster_core::Millis;
@@ -109,6 +110,29 @@ impl RolloutTask {
         entry.retry |= never_ran && entry.directory_file.as_ref() == Some(&candidate.digests);
         entry.clear_candidate();
         self.save().await;
+    }
+
+    /// Returns whether `target` is in use. Fails if it is, but a rollback would withdraw another version.
+    pub(super) fn needs_rollback(
+        &self,
+        identity: &PluginIdentity,
+        target: &RollbackTarget,
+    ) -> Result<bool, RolloutError> {
+        let row = self.context.desired.get(identity);
+        let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
+        let candidate =
+            candidate.filter(|one| one.scope == RolloutScope::Local || one.cluster_serial().is_some());
+        // In the order of `rollback_action`.
+        let in_use = [
+            candidate.map(|candidate| &candidate.digests),
+            row.as_ref().and_then(|row| row.active.as_ref()),
+            self.store.get(identity).and_then(|entry| entry.active.as_ref()),
+        ];
+        match in_use.into_iter().flatten().position(|digests| target.matches(digests)) {
+            None => Ok(false),
+            Some(0) => Ok(true),
+            Some(_) => Err(RolloutError::NotLatest { name: identity.1.clone() }),
+        }
     }
 
     /// Returns whether an operator's rollback restores this node's previous version. `action` is `None` for a

@@ -88,6 +88,7 @@ fn member_handlers(
     muster_registry::http::member_requests(&mut handlers, &registry.services);
     registry.loader.member_requests(&mut handlers);
     registry.lookup.member_requests(&mut handlers);
+    registry.rollouts.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
     agreement.member_requests(&mut handlers);
     unchecked::member_requests(&mut handlers, &registry.naming);

@@ -34,8 +34,9 @@ export function PluginActions({ plugin }: { plugin: Plugin }): JSX.Element {
   const activate = offer(t.activate, t.activateText(version), () =>
     call('post', '/v3/admin/muster/plugins/rollout', { ...id, to: 'active' }),
   );
+  const latest = candidate ?? activeVersion(plugin);
   const rollBack = offer(t.rollBack, candidate ? t.discardText(version) : t.restoreText, () =>
-    call('post', '/v3/admin/muster/plugins/rollback', id),
+    call('post', '/v3/admin/muster/plugins/withdraw', { ...id, digest: `${latest?.sha256}-${latest?.manifestSha256}` }),
   );
   const [toggle, consequence] = isQuarantined ? [t.release, t.releaseText] : [t.quarantine, t.quarantineText];
   const quarantine = offer(toggle, consequence, () =>
