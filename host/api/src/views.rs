@@ -204,6 +204,9 @@ types! {
     pub struct CheckTest {
         /// If there are any, the check did not run.
         pub errors: Vec<CheckTestError>,
+        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<String>,
         pub result: Option<CheckTestResult>,
         /// With `compare`: the result of the check in effect, unless the instance is not checked.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -219,8 +222,12 @@ types! {
     }
 
     pub struct CheckFaultResult {
-        /// `closed-port`, `silence`, `status-500`, `empty-body` or `cut-off`.
+        /// `closed-port`, `silence`, `status-500`, `empty-body`, `cut-off`, `closes`, `noise`, `unreachable`
+        /// or `times-out`. It ends in `@N` if only step N of the real probe is broken.
         pub fault: String,
+        /// That step in English, such as `GET /varz on port 8222`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub step: Option<String>,
         /// The fault in English.
         pub description: String,
         pub outcome: CheckOutcome,

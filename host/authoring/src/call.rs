@@ -1,8 +1,8 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
-use super::{Failure, events, load_with_grants};
+use super::{Failure, backtrace, events, load_with_grants};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings, script_setting};
+use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use muster_command::exit;
 use muster_command::output::count;
 use muster_core::ServiceKey;
@@ -10,12 +10,13 @@ use muster_core::health::CHECK_TIMEOUT;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target, Verdict};
 use muster_rollout::plugins::{PluginComponent, SCRIPT_CHECK};
+use muster_settings::declaration::read_script;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_wasm::{
     CheckCall, FilterCall, FilterSubscriber, HookCall, HostCall, LiveCall, LookupCall, LookupFiles,
-    LookupNames, MAX_STATE_BYTES, PluginError, PluginHost, PluginVersion, SettingsChange, TestCallReport,
-    ThisNode, TraceEnd, TraceStep,
+    LookupNames, MAX_STATE_BYTES, PluginError, PluginHost, PluginVersion, SettingsChange, SettingsReport,
+    TestCallReport, ThisNode, TraceEnd, TraceStep,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -46,8 +47,8 @@ pub(crate) struct PluginCallArgs {
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
     /// Health check: file with the script of SCRIPT, for which the output shows what was sent and received
-    #[arg(long, value_name = "FILE", value_parser = script_setting)]
-    script: Option<(String, String)>,
+    #[arg(long, value_name = "FILE")]
+    script: Option<PathBuf>,
     /// Timeout for the call [default: 500ms for a health check, as on a node, and otherwise 3s]
     #[arg(long, value_parser = deadline)]
     deadline: Option<Duration>,
@@ -142,7 +143,12 @@ impl LoadedPlugin {
     }
 
     pub(super) async fn record(&self, call: LiveCall) -> Result<TestCallReport, Failure> {
-        self.host.record(self.name(), call, false).await.map_err(Failure::failed)
+        let report = self.host.record(self.name(), call, false).await.map_err(Failure::failed)?;
+        Ok(self.with_source_lines(report))
+    }
+
+    pub(super) fn with_source_lines(&self, report: TestCallReport) -> TestCallReport {
+        TestCallReport { backtrace: backtrace::resolve(&self.component, &report.backtrace), ..report }
     }
 
     /// Returns whether it is the bundled `SCRIPT`, whose origin is its name.
@@ -160,8 +166,20 @@ impl LoadedPlugin {
         &self,
         plugin_settings: &plugin::Settings,
     ) -> Result<Vec<SettingError>, PluginError> {
+        Ok(self.settings_report(plugin_settings).await?.problems)
+    }
+
+    async fn settings_report(
+        &self,
+        plugin_settings: &plugin::Settings,
+    ) -> Result<SettingsReport, PluginError> {
         let version = self.version()?;
-        let Some(check) = version.health_check() else { return version.validate(plugin_settings).await };
+        let Some(check) = version.health_check() else {
+            return Ok(SettingsReport {
+                problems: version.validate(plugin_settings).await?,
+                warnings: Vec::new(),
+            });
+        };
         check.validate_change(plugin_settings, SettingsChange::new(plugin_settings, None, None)).await
     }
 
@@ -172,6 +190,11 @@ impl LoadedPlugin {
 }
 
 impl PluginCallArgs {
+    /// Returns the files that the options name.
+    pub(super) fn input_files(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.script, &self.config, &self.instances, &self.events].into_iter().flatten()
+    }
+
     /// Loads the plugin, calls it and records a trace.
     pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
         let (loaded, call) = self.prepare(CallCommand::Run).await?;
@@ -302,8 +325,13 @@ impl PluginCallArgs {
         if plugin_settings.is_empty() && self.config.is_some() && is_configured_lookup {
             plugin_settings.clone_from(&lookup.settings);
         }
-        plugin_settings.extend(self.script.clone());
-        let problems = loaded.validate_settings(&plugin_settings).await.map_err(Failure::failed)?;
+        if let Some(file) = &self.script {
+            let unreadable = |error| Failure::usage(format!("--script {}: {error}", file.display()));
+            plugin_settings.insert("script".into(), read_script(file).map_err(unreadable)?);
+        }
+        let SettingsReport { problems, warnings } =
+            loaded.settings_report(&plugin_settings).await.map_err(Failure::failed)?;
+        warnings.into_iter().for_each(muster_command::warn);
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
             return Err(Failure::usage(format!("--settings: {}", lines.join("; "))));
@@ -368,6 +396,7 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
     let header = &report.trace.header;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];
     lines.extend(end_lines(&report.outcome));
+    lines.extend(backtrace::lines(&report.backtrace));
     lines.extend(report.timeout_message.iter().map(|message| format!("{:<9} {message}", "message")));
     if report.leaks_secret {
         lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
@@ -466,6 +495,7 @@ pub(super) fn as_json(report: &TestCallReport) -> Value {
         "plugin": report.trace.header.plugin, "version": report.trace.header.version,
         "end": report.outcome, "ms": report.took.as_secs_f64() * 1_000.0, "shows-secret": report.leaks_secret,
         "refused": report.denial_hint,
+        "backtrace": backtrace::as_json(&report.backtrace),
         "cost": {
             "computing-ms": cost.cpu_time.as_secs_f64() * 1_000.0, "memory": cost.memory,
             "connections": cost.connections, "traffic": cost.traffic,

@@ -92,7 +92,8 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);
     let loaded = findings.record(plugins::load_deferring_bundled(&host, components).await);
     let Some((secrets, _)) = secrets.zip(loaded) else { return };
-    findings.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
+    let warnings = findings.record(muster_registry::named_checks::inspect(settings, &host, &secrets).await);
+    findings.warnings.extend(warnings.into_iter().flatten());
     findings.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);
     findings.record(
         HookRunner { plugins: host.clone(), secrets: secrets.clone() }.validate(&settings.hooks).await,

@@ -9,7 +9,7 @@ use muster_api::naming::{
     CreateService, DeleteService, DeregisterInstance, GetServiceState, InstanceParams, InstanceState, Pairs,
     PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
     ServiceSettingsParams, ServiceState, UndoCheck, UpdateInstance, UpdateService, UpdateServiceCluster,
-    ValidateCheck,
+    ValidateCheck, ValidatedCheck,
 };
 use muster_api::views::{CheckTest, TestCheck};
 use muster_base::shell;
@@ -276,15 +276,15 @@ impl ServiceClient<'_> {
         Ok(self.server.send(&request, |request| request.read_only()).await?.data)
     }
 
-    /// Has the node validate a checker, and returns whether it equals the stored one.
+    /// Has the node validate a checker.
     pub async fn validate_check(
         &self,
         cluster: &str,
         checker: &CheckerSettings,
-    ) -> Result<bool, RequestFailure> {
+    ) -> Result<ValidatedCheck, RequestFailure> {
         let service = self.service();
         let cluster_name = Some(cluster.to_owned());
         let request = ValidateCheck { service, cluster_name, health_checker: checker.to_json() };
-        Ok(self.server.send(&request, |request| request.read_only()).await?.data.stored)
+        Ok(self.server.call_plugin(&request, &checker.kind).await?.data)
     }
 }

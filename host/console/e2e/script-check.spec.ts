@@ -64,8 +64,10 @@ test('the editor highlights a script, and shows its results under faults', async
 
   await page.getByRole('button', { name: 'Save check' }).click();
   await expect(page.getByText('Saved', { exact: true })).toBeVisible();
+  await expect(page.locator('.form-actions')).toContainText('line 4: warning() has no effect here');
   await page.getByRole('button', { name: 'English' }).click();
   await page.getByRole('button', { name: '立即测试' }).click();
+  await expect(page.locator('.check-results')).toContainText('line 4: warning() has no effect here', SLOW);
   await expect(page.getByRole('rowheader')).toHaveText(
     ['端口关闭', '无响应', '状态码 500', '响应体为空', '响应被截断'],
     SLOW,

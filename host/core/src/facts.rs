@@ -17,6 +17,8 @@ pub const KEY_SINGLE_PRIMARY: &str = "muster.single-primary";
 /// Instance metadata key that exempts an unhealthy instance from the protection threshold. Its value is the
 /// role in which the instance failed, or [`UNKNOWN_ROLE`]. It is stored with the published facts.
 pub const KEY_REJECTED_ROLE: &str = "muster.rejected-role";
+/// Name of the fact that is shown as a warning when a check is tried.
+pub const LIKELY_MISTAKE: &str = "likely-mistake";
 /// Name of the fact that tells a primary from its replicas.
 pub const ROLE: &str = "role";
 /// Metadata key of the fact `role`.

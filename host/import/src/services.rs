@@ -208,7 +208,7 @@ impl<'a> TargetService<'a> {
             Some(Part::Settings(settings)) => self.settings().as_ref() == Some(settings),
             Some(Part::Check(wanted)) => {
                 let port = (!wanted.use_instance_port).then_some(wanted.check_port);
-                self.client.validate_check(name, &wanted.checker).await?
+                self.client.validate_check(name, &wanted.checker).await?.stored
                     && check.is_some_and(|check| {
                         check.port == port && wanted.metadata == check.metadata.iter().collect()
                     })

@@ -75,16 +75,19 @@ pub use policy::manifest::{
     PluginManifest, PluginSection,
 };
 pub use recording::{RecordedCall, Recording};
+pub use runtime::backtrace::StackFrame;
 pub use runtime::call::CallCost;
 pub use runtime::client_certificates::CheckCertificate;
 pub use runtime::engine::MAX_POOL;
 pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
 pub use runtime::metrics::{PluginCounters, PluginMeter};
 pub use runtime::registry::{PluginInfo, PluginState};
+pub use runtime::validation::SettingsReport;
 pub use sandbox::guest_state::HostCall;
-pub use test_call::{LiveCall, TestCallError, TestCallReport};
+pub use test_call::{LiveCall, TestCallError, TestCallReport, call_from_trace};
 pub use trace::{
-    CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, MAX_TRACE_BYTES, ReplayDivergence,
-    SelectTraceInput, TRACE_VERSION, TargetFault, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
+    CallTrace, CheckTraceInput, DeliverTraceInput, FaultCase, FindTraceInput, MAX_TRACE_BYTES, ProbeStep,
+    ReplayDivergence, SelectTraceInput, TRACE_VERSION, TargetFault, TraceEnd, TraceError, TraceHeader,
+    TraceInput, TraceStep,
 };
 pub use version::PluginVersion;

@@ -3,7 +3,6 @@
 use crate::error::{FaultKind, PluginError};
 use crate::input::candidates::SubscriberReads;
 use crate::input::requests::{FilterCall, HookCall, LookupCall};
-use crate::input::settings_change::SettingsChange;
 use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::health_check::{HealthCheck, VersionRef};
 use crate::kinds::simulated_receiver::{self, SimulatedDelivery, SimulatedReceiver};
@@ -64,12 +63,7 @@ impl PluginVersion {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(validation::validate(
-            &self.host,
-            Arc::clone(&self.plugin),
-            settings,
-            SettingsChange::default(),
-        ))
+        Box::pin(validation::validate(&self.host, Arc::clone(&self.plugin), settings))
     }
 
     /// Returns a handle pinned to this version, or `None` if it is not a health check.

@@ -1,4 +1,4 @@
-//! Keeps a failure from being lost where Rhai is silent: in dropped values, and in comparisons of two types.
+//! Keeps a failure from being lost where Rhai silently drops a value.
 
 use crate::verdicts::{self, at_line};
 use crate::{PROBE, ScriptResult};
@@ -6,14 +6,13 @@ use muster_sdk::health_check::Verdict;
 use rhai::{Array, Dynamic, Engine, EvalAltResult, FnPtr, FuncRegistration, NativeCallContext, Position};
 
 pub(crate) const DROP: &str = "muster_guard_drop";
-pub(crate) const ORDER: &str = "muster_guard_order";
 pub(crate) const THROW: &str = "muster_guard_throw";
 
 pub(crate) fn register(engine: &mut Engine) {
     engine.register_fn(DROP, |context: NativeCallContext, value: Dynamic, caught: Dynamic| {
         drop_value(value, &caught, context.call_position())
     });
-    engine.register_fn(ORDER, order).register_fn(THROW, |value: Dynamic| {
+    engine.register_fn(THROW, |value: Dynamic| {
         PROBE.with_borrow_mut(|probe| probe.thrown = Some(value.to_string()));
         value
     });
@@ -55,40 +54,4 @@ fn for_each(context: NativeCallContext, items: &mut Array, action: FnPtr) -> Scr
         drop_value(value, &Dynamic::UNIT, context.call_position())?;
     }
     Ok(())
-}
-
-/// Evaluates `<`, `<=`, `>` or `>=` as Rhai does, and notes a comparison that is false for every number.
-fn order(context: NativeCallContext, operator: &str, left: Dynamic, right: Dynamic) -> ScriptResult<bool> {
-    // The common case avoids a second function call.
-    if let (Ok(left), Ok(right)) = (left.as_int(), right.as_int()) {
-        return Ok(match operator {
-            "<" => left < right,
-            "<=" => left <= right,
-            ">" => left > right,
-            _ => left >= right,
-        });
-    }
-    // As in `status.used > status.limit` on an error page.
-    let both_are_missing = left.is_unit() && right.is_unit();
-    if is_number(&left) != is_number(&right) || both_are_missing {
-        let [left, right] = [&left, &right].map(|value| describe(context.engine(), value));
-        let message = format!("`{operator}` compares {left} with {right}, so the probe cannot pass");
-        PROBE.with_borrow_mut(|probe| {
-            probe.invalid_comparison.get_or_insert(at_line(context.call_position(), &message));
-        });
-    }
-    context.call_native_fn(operator, (left, right))
-}
-
-fn is_number(value: &Dynamic) -> bool {
-    value.is_int() || value.is_float()
-}
-
-fn describe(engine: &Engine, value: &Dynamic) -> String {
-    match engine.map_type_name(value.type_name()) {
-        _ if is_number(value) => "a number".to_owned(),
-        "()" => "a missing value".to_owned(),
-        "array" => "an array".to_owned(),
-        name => format!("a {name}"),
-    }
 }

@@ -7,6 +7,8 @@ mod guards;
 mod http;
 mod json;
 mod limits;
+mod lints;
+mod operators;
 mod rewrite;
 mod secrets;
 mod sockets;
@@ -36,8 +38,9 @@ struct Probe {
     state: Option<state::State>,
     /// The verdict of a statement that ended the script.
     decision: Option<Verdict>,
-    /// Describes the first comparison that keeps the probe from passing.
-    invalid_comparison: Option<String>,
+    findings: operators::OperatorFindings,
+    /// The number of operations that do not count towards the limit.
+    exempt_operations: u64,
     /// The text of the script's latest `throw`.
     thrown: Option<String>,
 }
@@ -64,7 +67,9 @@ impl HealthCheck for Script {
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        let problem = match parse(settings.text("script")) {
+        let parsed = parse(settings.text("script"));
+        parsed.iter().flat_map(lints::warnings).for_each(|warning| log::warn(&warning));
+        let problem = match parsed {
             // A stored script keeps running, even if one of its branches cannot.
             Ok(_) if !validation::is_new("script") => None,
             Ok(script) => ENGINE.with(|engine| calls::first_problem(engine, &script)),
@@ -121,10 +126,16 @@ fn engine() -> Engine {
         binary::register,
         state::register,
         guards::register,
+        operators::register,
     ] {
         register(&mut engine);
     }
     engine
+}
+
+/// Returns the name that scripts know a type by, in place of its Rust path.
+fn type_name(name: &str) -> String {
+    ENGINE.with(|engine| engine.map_type_name(name).to_owned())
 }
 
 /// Returns the instance as a map.

@@ -1,11 +1,13 @@
 //! Ends a runaway script before the sandbox does, which could not name the line.
 
-use crate::ScriptResult;
+use crate::{PROBE, ScriptResult};
 use muster_sdk::health_check::{HostNet, Net};
 use rhai::{Dynamic, Engine};
 use std::time::Duration;
 
 const MAX_OPERATIONS: u64 = 200_000;
+/// The most that a guard adds to an operator: an argument, its own call, and that of the operator.
+const OPERATIONS_PER_GUARD: u64 = 3;
 /// For scripts whose operations are slow. Waiting for the network or for a busy machine does not count.
 const MAX_CPU_TIME: Duration = Duration::from_millis(200);
 /// The CPU time is read once in this many operations, so a short script never reads it.
@@ -33,10 +35,17 @@ fn refuse_sleep() -> ScriptResult<()> {
     Err("a script cannot sleep".into())
 }
 
+/// Keeps a guard that only warns from using up the script's operations.
+pub(crate) fn exempt_guard() {
+    PROBE.with_borrow_mut(|probe| probe.exempt_operations += OPERATIONS_PER_GUARD);
+}
+
 fn exceeded_limit(operations: u64) -> Option<&'static str> {
     let is_out_of_time =
         operations.is_multiple_of(OPERATIONS_PER_READING) && HostNet.cpu_time() > MAX_CPU_TIME;
-    if operations > MAX_OPERATIONS || is_out_of_time {
+    let excess = operations.saturating_sub(MAX_OPERATIONS);
+    let is_out_of_operations = excess > 0 && excess > PROBE.with_borrow(|probe| probe.exempt_operations);
+    if is_out_of_operations || is_out_of_time {
         return Some("the script runs too long");
     }
     (std::arch::wasm32::memory_size::<0>() > MAX_MEMORY_PAGES).then_some("the script uses too much memory")

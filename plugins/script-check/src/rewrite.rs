@@ -1,6 +1,7 @@
-//! Inserts the calls of [`crate::guards`] into a parsed script. Errors keep their lines.
+//! Inserts the calls of [`crate::guards`] and [`crate::operators`] into a script. Errors keep their lines.
 
-use crate::guards::{DROP, ORDER, THROW};
+use crate::guards::{DROP, THROW};
+use crate::operators::{ARITHMETIC, EQUALITY, ORDER};
 use crate::tree::{self, Place, Usage, Visitor};
 use rhai::{AST, ASTFlags, Engine, Expr, FnCallExpr, Ident, Position, Stmt};
 
@@ -29,17 +30,49 @@ impl Rewriter<'_> {
         *expression = Expr::FnCall(call.into(), expression.position());
     }
 
+    fn end_on_failure(&self, expression: &mut Expr, place: Place) {
+        let position = expression.position();
+        let error = if place.in_catch { caught(position) } else { Expr::Unit(position) };
+        self.replace(expression, DROP, vec![expression.clone(), error]);
+    }
+
+    fn is_own(&self, call: &FnCallExpr) -> bool {
+        self.script.iter_fn_def().any(|function| function.name == call.name)
+    }
+
+    fn is_failure(&self, expression: &Expr) -> bool {
+        let Expr::FnCall(call, _) = expression else { return false };
+        matches!(call.name.as_str(), "failed" | "failed_now") && !self.is_own(call)
+    }
+
     /// Whether a dropped value may be meant as a verdict. That of `verdicts.pop();` is not.
     fn may_be_verdict(&self, expression: &Expr) -> bool {
         match expression {
             Expr::Variable(..) => true,
             Expr::Dot(chain, ..) => self.may_be_verdict(&chain.rhs),
             Expr::FnCall(call, _) | Expr::MethodCall(call, _) => {
-                matches!(call.name.as_str(), "failed" | "failed_now" | "call")
-                    || self.script.iter_fn_def().any(|function| function.name == call.name)
+                matches!(call.name.as_str(), "failed" | "failed_now" | "call") || self.is_own(call)
             }
             _ => false,
         }
+    }
+}
+
+/// Returns the guard of an operator, whose operands have theirs already.
+fn operator_guard(call: &FnCallExpr) -> Option<&'static str> {
+    // `status / 100 * 100` rounds on purpose.
+    let is_share =
+        |inner: &FnCallExpr| inner.name == ARITHMETIC && !inner.args.last().is_some_and(Expr::is_constant);
+    let needs_fraction =
+        |factor: &Expr| matches!(factor, Expr::IntegerConstant(100, _) | Expr::FloatConstant(..));
+    match (call.name.as_str(), &call.args[..]) {
+        ("<" | "<=" | ">" | ">=", _) => Some(ORDER),
+        ("==" | "!=", operands) if !operands.iter().any(Expr::is_unit) => Some(EQUALITY),
+        ("/", _) => Some(ARITHMETIC),
+        ("*", [Expr::FnCall(inner, _), factor]) if is_share(inner) && needs_fraction(factor) => {
+            Some(ARITHMETIC)
+        }
+        _ => None,
     }
 }
 
@@ -56,10 +89,18 @@ impl Visitor for Rewriter<'_> {
                 variable.0 = None;
                 *short_offset = None;
             }
-            Expr::FnCall(call, _) if matches!(call.name.as_str(), "<" | "<=" | ">" | ">=") => {
-                let operator = Expr::StringConstant(call.name.clone(), position);
-                let arguments = [operator].into_iter().chain(call.args.drain(..)).collect();
-                self.replace(expression, ORDER, arguments);
+            Expr::FnCall(call, _) => {
+                if let Some(guard) = operator_guard(call) {
+                    let operator = Expr::StringConstant(call.name.clone(), position);
+                    let arguments = [operator].into_iter().chain(call.args.drain(..)).collect();
+                    self.replace(expression, guard, arguments);
+                }
+            }
+            // As in `is_up || failed("down");`, where Rhai would reject the verdict as no boolean.
+            Expr::And(items, _) | Expr::Or(items, _) if place.usage != Usage::Operand => {
+                if let Some(last) = items.last_mut().filter(|last| self.is_failure(last)) {
+                    self.end_on_failure(last, place);
+                }
             }
             Expr::BoolConstant(false, _) if place.usage == Usage::DroppedVerdict => {
                 self.replace(expression, "failed", Vec::new());
@@ -70,8 +111,7 @@ impl Visitor for Rewriter<'_> {
             return;
         }
         if place.usage.is_dropped() && self.may_be_verdict(expression) {
-            let error = if place.in_catch { caught(position) } else { Expr::Unit(position) };
-            self.replace(expression, DROP, vec![expression.clone(), error]);
+            self.end_on_failure(expression, place);
         } else if place.usage == Usage::Thrown && !place.in_catch {
             self.replace(expression, THROW, vec![expression.clone()]);
         }

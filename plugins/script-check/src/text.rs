@@ -2,7 +2,7 @@
 
 use crate::json::{from_value, to_value};
 use crate::secrets::{self, conceal, reveal, reveal_text};
-use crate::{ScriptResult, verdicts};
+use crate::{ScriptResult, type_name, verdicts};
 use base64::Engine as _;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use regex_lite::Regex;
@@ -41,7 +41,7 @@ fn trim(text: &mut ImmutableString) -> ImmutableString {
 /// Returns the bytes of a string or blob.
 pub(crate) fn bytes(data: Dynamic) -> ScriptResult<Blob> {
     if data.is_blob() { data.into_blob() } else { data.into_string().map(String::into_bytes) }
-        .map_err(|found| format!("expected a string or a blob, found {found}").into())
+        .map_err(|found| format!("expected a string or a blob, found {}", type_name(found)).into())
 }
 
 pub(crate) fn lossy(bytes: &[u8]) -> String {

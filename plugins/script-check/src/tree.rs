@@ -2,7 +2,9 @@
 //!
 //! Rhai's own walk cannot change the tree, and does not tell a value that is used from one that is dropped.
 
-use rhai::{AST, ASTFlags, Expr, FlowControl, Module, ScriptFuncDef, ScriptFuncPayload, Stmt};
+use rhai::{
+    AST, ASTFlags, Expr, FlowControl, ImmutableString, Module, ScriptFuncDef, ScriptFuncPayload, Stmt,
+};
 
 /// The use that is made of a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,6 +50,23 @@ pub(crate) trait Visitor {
     fn expression(&mut self, expression: &mut Expr, place: Place);
 
     fn statement(&mut self, _: &mut Stmt, _: Place) {}
+
+    /// Is called before the body of a function or closure. These follow the script's own statements.
+    fn function(&mut self, _: &ScriptFuncDef) {}
+
+    /// Is called before the body of a `for`.
+    fn loop_variable(&mut self, _: &ImmutableString) {}
+}
+
+/// Returns the parts of a chain such as `a.b[0].c()`.
+pub(crate) fn chain(mut rest: &Expr) -> Vec<&Expr> {
+    let mut steps = Vec::new();
+    while let Expr::Dot(link, ..) | Expr::Index(link, ..) = rest {
+        steps.push(&link.lhs);
+        rest = &link.rhs;
+    }
+    steps.push(rest);
+    steps
 }
 
 /// Visits a copy of the script with its functions and closures, and returns the copy.
@@ -72,6 +91,7 @@ fn walk_script(script: &AST, mut walk: Walk<'_>) -> AST {
     walk.block(&mut statements, top);
     let mut functions = Module::new();
     for function in script.iter_fn_def() {
+        walk.visitor.function(function);
         let mut function = ScriptFuncDef::clone(function);
         let ScriptFuncPayload::Statements(body) = &mut function.body;
         walk.block(body.as_mut(), Place { usage: Usage::Returned, in_function: true, ..top });
@@ -153,7 +173,10 @@ impl Walk<'_> {
                 }
             }
             Stmt::While(flow, _) | Stmt::Do(flow, ..) => self.repetition(flow, place),
-            Stmt::For(each, _) => self.repetition(&mut each.2, place),
+            Stmt::For(each, _) => {
+                self.visitor.loop_variable(&each.0.name);
+                self.repetition(&mut each.2, place);
+            }
             Stmt::Var(variable, ..) => self.operands([&mut variable.1], place),
             Stmt::Assignment(sides) => self.operands([&mut sides.1.lhs, &mut sides.1.rhs], place),
             Stmt::Block(block) => self.block(block.statements_mut(), place),

@@ -2,12 +2,14 @@
 //! A failure of the target is thrown as a verdict, so a script can catch it.
 
 use crate::state::State;
-use crate::{PROBE, Probe, ScriptResult};
+use crate::{PROBE, Probe, ScriptResult, type_name};
 use muster_sdk::health_check::{Outcome, Problem, Verdict};
 use rhai::{Dynamic, Engine, EvalAltResult, NativeCallContext, Position};
 
 /// Source: the host's limit.
 const MAX_FACTS: usize = 16;
+/// The fact that the host shows as a warning when a check is tried.
+const LIKELY_MISTAKE: &str = "likely-mistake";
 /// Code of a script that could not finish.
 const ERROR: &str = "script.error";
 const UNHEALTHY: &str = "script.unhealthy";
@@ -98,16 +100,19 @@ pub(crate) fn bad_setting(Problem { key, message }: Problem) -> Box<EvalAltResul
 
 /// Turns the script's value or error into the probe's verdict.
 pub(crate) fn conclude(result: ScriptResult<Dynamic>, probe: Probe) -> Verdict {
-    let Probe { secrets, facts, state, decision, invalid_comparison, .. } = probe;
+    let Probe { secrets, facts, state, decision, findings, .. } = probe;
     let mut verdict = decision.unwrap_or_else(|| match result {
         Ok(value) => value_verdict(value),
         Err(error) => error_verdict(*error, Position::NONE),
     });
-    if let Some(message) = invalid_comparison
+    if let Some(message) = findings.invalid_comparison
         && is_pass(&verdict)
     {
         verdict = error(message);
     }
+    // `previous` has no value in a first probe.
+    let lacks_previous = state.as_ref().is_some_and(|state| state.missing.is_some());
+    let missing_value = findings.missing_value.filter(|_| is_pass(&verdict) && !lacks_previous);
     let is_complete = verdict.code != ERROR;
     if let Some(message) = state.and_then(|state| lack_of_state(state, &verdict)) {
         verdict = Verdict::inconclusive("script.no-state", message);
@@ -117,6 +122,9 @@ pub(crate) fn conclude(result: ScriptResult<Dynamic>, probe: Probe) -> Verdict {
         let redact =
             |(name, value): (&String, &String)| (secrets.redact_text(name), secrets.redact_text(value));
         verdict.facts = facts.iter().map(redact).collect();
+        let has_room = facts.len() < MAX_FACTS && !facts.contains_key(LIKELY_MISTAKE);
+        let mistake = findings.likely_mistake.or(missing_value).filter(|_| has_room);
+        verdict.facts.extend(mistake.map(|message| (LIKELY_MISTAKE.to_owned(), message)));
     }
     verdict
 }
@@ -137,7 +145,7 @@ fn value_verdict(value: Dynamic) -> Verdict {
         Ok(false) => Verdict::failed(UNHEALTHY, "the script returned false"),
         Err(found) => value.try_cast().unwrap_or_else(|| {
             let hint = "end it with true, false or a verdict such as passed(), and use `return` in a `catch`";
-            error(format!("the script returned {found}; {hint}"))
+            error(format!("the script returned {}; {hint}", type_name(found)))
         }),
     }
 }
@@ -149,6 +157,10 @@ fn error_verdict(mut error: EvalAltResult, caller: Position) -> Verdict {
         EvalAltResult::ErrorInFunctionCall(_, _, inner, _) => return error_verdict(*inner, position),
         EvalAltResult::ErrorRuntime(value, _) | EvalAltResult::ErrorTerminated(value, _) => {
             value.try_cast_result().unwrap_or_else(|value| Verdict::inconclusive(ERROR, value.to_string()))
+        }
+        EvalAltResult::ErrorMismatchDataType(expected, found, position) => {
+            let error = EvalAltResult::ErrorMismatchDataType(expected, type_name(&found), position);
+            Verdict::inconclusive(ERROR, error.to_string())
         }
         error => Verdict::inconclusive(ERROR, error.to_string()),
     };

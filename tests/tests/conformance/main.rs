@@ -75,6 +75,7 @@ mod route_permissions;
 mod script_checks;
 mod script_language;
 mod script_recipes;
+mod script_warnings;
 mod service;
 mod sessions;
 mod targets;

@@ -1,6 +1,7 @@
 //! The manual's recipes whose real servers do not run in every test run, against mocks.
 
-use crate::script_checks::{DEADLINE, SECRET, assert_verdicts, config, register, test_check};
+use crate::script_checks::{DEADLINE, SECRET, assert_verdicts, config, probe, register, test_check};
+use crate::script_warnings::warnings;
 use muster_tests::ports::free_port;
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::{Node, encode};
@@ -19,6 +20,19 @@ fn recipe(name: &str) -> &'static str {
 /// Starts a node that probes only on request.
 fn node() -> Node {
     Node::with(config().text("health", "first-delay", "10m"))
+}
+
+#[test]
+fn no_recipe_gets_a_warning() {
+    let node = node();
+    let instance = register(&node, free_port());
+    let scripts: Vec<_> =
+        PAGE.split("```rhai\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    assert!(scripts.contains(&recipe("smtp")));
+    for script in scripts {
+        let test = probe(&node, &instance, script);
+        assert!(test["result"].is_object() && warnings(&test).is_empty(), "{script}: {test}");
+    }
 }
 
 #[test]
@@ -45,6 +59,8 @@ fn http_recipes_follow_the_response() {
         target.set_status(status);
         target.set_body(&body.to_string());
         assert_verdicts(&node, &instance, &[(recipe(name), expected)]);
+        let test = probe(&node, &instance, recipe(name));
+        assert!(warnings(&test).is_empty(), "{name}: {test}");
     }
     let signed = target.requests().pop().expect("a request");
     let header = |name: &str| &signed.headers.iter().find(|(key, _)| key == name).expect("the header").1;

@@ -93,6 +93,9 @@ types! {
         /// The number of bindings that can still be added. Releases before 0.7.0 do not report it.
         #[serde(default)]
         pub room: Option<usize>,
+        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<String>,
         /// Those with instances in the scope, sorted.
         pub services: Vec<ComparedService>,
     }

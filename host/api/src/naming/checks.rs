@@ -39,6 +39,9 @@ types! {
     pub struct ValidatedCheck {
         /// Whether the checker equals the stored one.
         pub stored: bool,
+        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<String>,
     }
 
     /// Remove the stored settings of a service cluster, so that its named or default check applies.

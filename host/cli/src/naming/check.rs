@@ -242,7 +242,7 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     let settings = arguments.settings.iter().chain(&arguments.script);
     let checker =
         CheckerSettings { kind: arguments.kind.clone(), settings: settings.clone().cloned().collect() };
-    checker.warning().into_iter().for_each(warn);
+    checker.warnings().into_iter().for_each(warn);
     let settings = settings.map(|(key, value)| (key.clone(), json!(value))).collect();
     let check = CheckDefinition {
         health_checker: HealthChecker { kind: arguments.kind.clone(), settings },
@@ -284,9 +284,12 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Warns if the comparison says nothing about some instances. Returns whether the check is in doubt,
-/// which it is not for copies that it will never probe.
+/// Warns of likely mistakes, and if the comparison says nothing about some instances. Returns whether that
+/// leaves the check in doubt, which it does not for copies that it will never probe.
 pub(super) fn warn_of_gaps(scope: &BindingScope, comparison: &BindingComparison) -> bool {
+    for warning in &comparison.warnings {
+        warn(format!("the check for {scope}: {warning}"));
+    }
     let covers_nothing = comparison.total(|service| service.covered) == 0;
     if covers_nothing {
         warn(format!("the binding of {scope} covers no instance now, so its check was not tried"));

@@ -6,9 +6,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::naming::{InstanceState, OriginKind, ServiceState};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
+use muster_core::facts::LIKELY_MISTAKE;
 use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The flags that try a check without saving it.
@@ -75,6 +77,7 @@ pub(super) async fn passes_or_warn(
     });
     let results = probes.buffer_unordered(BRIEF_CONCURRENCY).take_until(tokio::time::sleep(time_limit));
     let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
+    warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
     let not_probed = healthy.count() - results.len();
     let others = results.iter().filter(|(_, result)| !is_pass(result));
     let (inconclusive, failed): (Vec<_>, Vec<_>) =
@@ -91,6 +94,13 @@ pub(super) async fn passes_or_warn(
     failed.len() + inconclusive.len() + not_probed == 0
 }
 
+/// Prints each likely mistake that the probes have found once.
+fn warn_of_mistakes<'a>(subject: &str, results: impl Iterator<Item = &'a CheckTestResult>) {
+    for mistake in results.filter_map(|result| result.facts.get(LIKELY_MISTAKE)).collect::<BTreeSet<_>>() {
+        warn(format!("{subject}: {mistake}"));
+    }
+}
+
 fn is_pass(result: &CheckTestResult) -> bool {
     [Outcome::Passed, Outcome::Warning].iter().any(|outcome| result.outcome.0 == outcome.as_str())
 }
@@ -103,7 +113,7 @@ pub(super) async fn run(
     probes_all: bool,
     output: OutputArgs,
 ) -> Result<bool, Failure> {
-    client.validate_check(cluster, &check.checker).await?;
+    client.validate_check(cluster, &check.checker).await?.warnings.into_iter().for_each(warn);
     let (instances, copied) = without_copies(state, cluster);
     warn_of_copies("the check", copied);
     if instances.is_empty() && copied == 0 {
@@ -128,6 +138,7 @@ pub(super) async fn run(
         }
     });
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
+    warn_of_mistakes("the check", tests.iter().filter_map(|(_, test)| test.result.as_ref()));
     let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.is_served());
     let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
     let to_json = |(address, test): &(String, CheckTest)| {
@@ -166,7 +177,8 @@ fn describe(result: Option<&CheckTestResult>) -> String {
         return "not checked".into();
     };
     let message = if message.is_empty() { String::new() } else { format!("({message})") };
-    let facts = facts.iter().map(|(name, value)| format!("{name}={value}"));
+    let facts = facts.iter().filter(|(name, _)| *name != LIKELY_MISTAKE);
+    let facts = facts.map(|(name, value)| format!("{name}={value}"));
     let parts = [outcome.0.clone(), code.clone(), message].into_iter().chain(facts);
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }

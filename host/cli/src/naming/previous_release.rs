@@ -19,7 +19,7 @@ pub(super) async fn compare(
     server: &NodeClient,
     request: &CompareCheckBinding,
 ) -> Result<BindingComparison, Failure> {
-    match server.send(request, |request| request.read_only()).await {
+    match server.call_plugin(request, &request.check.health_checker.kind).await {
         Ok(response) => Ok(response.data),
         Err(failure) if request.check.has_new_options() && failure.to_string().contains("unknown field") => {
             Err(unsupported(if request.check.readiness { "readiness" } else { "protect-threshold" }))

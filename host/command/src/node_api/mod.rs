@@ -90,6 +90,26 @@ impl NodeClient {
         self.send(request, |request| request.with_body(content_type, file).with_timeout(UPLOAD_TIMEOUT)).await
     }
 
+    /// Sends a request that changes nothing, and for which the node may first have to compile `plugin`.
+    pub async fn call_plugin<R: Route>(
+        &self,
+        request: &R,
+        plugin: &str,
+    ) -> Result<Received<R::Response>, RequestFailure> {
+        /// The interpreter of scripts needs seconds of CPU time, and so minutes on a busy machine.
+        const TIMEOUT: Duration = Duration::from_secs(300);
+        let mut response = Box::pin(self.send(request, |request| request.read_only().with_timeout(TIMEOUT)));
+        if let Ok(result) = tokio::time::timeout(REQUEST_TIMEOUT, &mut response).await {
+            return result;
+        }
+        warn(format!(
+            "no response yet; a node compiles the plugin {plugin} at its first use, which is slow on a busy \
+             machine. Waiting up to {} s",
+            TIMEOUT.as_secs()
+        ));
+        response.await
+    }
+
     /// Sends a request that `adjust` has changed, for example by adding a header.
     pub async fn send<R: Route>(
         &self,

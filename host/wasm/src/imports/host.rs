@@ -1,6 +1,7 @@
 //! The `host` interface: logging and the remaining time.
 
 use crate::bindings::since_v0_1_7::host::{Host, Level};
+use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize;
 use crate::trace::HostCallSource;
@@ -34,6 +35,10 @@ impl Host for GuestState {
         self.call.log_lines -= 1;
         let plugin = &*self.plugin;
         let message = sanitize::one_line(&message, MAX_LOG_LINE_BYTES);
+        if let (Level::Warn, CallScope::Validation(_, warnings)) = (level, &mut self.call.scope) {
+            warnings.push(message);
+            return Ok(());
+        }
         match level {
             Level::Debug => tracing::debug!(plugin, message, "plugin log"),
             Level::Info => tracing::info!(plugin, message, "plugin log"),

@@ -6,10 +6,10 @@ use crate::sandbox::guest_state::GuestState;
 
 impl Host for GuestState {
     fn is_new(&mut self, key: String) -> wasmtime::Result<bool> {
-        Ok(matches!(&self.call.scope, CallScope::Validation(change) if change.is_new(&key)))
+        Ok(matches!(&self.call.scope, CallScope::Validation(change, _) if change.is_new(&key)))
     }
 
     fn has_member_before(&mut self, release: String) -> wasmtime::Result<bool> {
-        Ok(matches!(&self.call.scope, CallScope::Validation(change) if change.has_member_before(&release)))
+        Ok(matches!(&self.call.scope, CallScope::Validation(change, _) if change.has_member_before(&release)))
     }
 }

@@ -122,7 +122,7 @@ impl HealthCheck {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        self.validate_change(settings, SettingsChange::default())
+        Box::pin(validation::validate(&self.host, self.version.current(), settings))
     }
 
     /// Like [`HealthCheck::validate`], for the settings of a request, to which stricter rules may apply.
@@ -133,8 +133,8 @@ impl HealthCheck {
         &'a self,
         settings: &'a Settings,
         change: SettingsChange,
-    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(validation::validate(&self.host, self.version.current(), settings, change))
+    ) -> BoxFuture<'a, Result<validation::SettingsReport, PluginError>> {
+        Box::pin(validation::validate_change(&self.host, self.version.current(), settings, change))
     }
 
     /// Runs the check on the guest threads.
@@ -312,7 +312,7 @@ fn request(plugin: &LoadedPlugin, call: &CheckCall, is_test: bool) -> CallReques
         tenant: plugin.tenant(&call.target.namespace),
         caller,
         scope: CallScope::Target(
-            TargetRoute::new(call.address, call.other_addresses.clone()),
+            TargetRoute::new(call.address, call.other_addresses.clone(), call.is_mock),
             extra_endpoints(plugin, &call.settings),
         ),
         deadline: call.deadline,

@@ -4,7 +4,6 @@ use crate::bindings::since_v0_1_7::push_filter::exports::muster::plugin::filter 
 use crate::error::PluginError;
 use crate::input::candidates::{FilterView, SubscriberReads};
 use crate::input::requests::FilterCall;
-use crate::input::settings_change::SettingsChange;
 use crate::policy::call_scope::CallScope;
 use crate::policy::manifest::OnFault;
 use crate::runtime::call::{self, CallReport, CallRequest, GuestError, GuestExport, GuestResult};
@@ -55,7 +54,7 @@ impl PushFilter {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(validation::validate(&self.host, self.slot.load_full(), settings, SettingsChange::default()))
+        Box::pin(validation::validate(&self.host, self.slot.load_full(), settings))
     }
 
     /// Selects the instances that the subscriber receives. Indices are strictly ascending and in range.

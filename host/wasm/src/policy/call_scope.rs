@@ -15,8 +15,8 @@ pub(crate) enum CallScope {
     /// For `describe` and the time between calls.
     #[default]
     Nothing,
-    /// For `validate`: only its occasion.
-    Validation(SettingsChange),
+    /// For `validate`: only its occasion. Collects the warnings that the plugin logs.
+    Validation(SettingsChange, Vec<String>),
     /// A health check: the target and the URLs that its manifest names.
     Target(TargetRoute, Option<Arc<GrantedEndpoints>>),
     /// A lookup: what both its manifest and the caller allow.

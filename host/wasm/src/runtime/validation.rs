@@ -16,17 +16,40 @@ use std::sync::Arc;
 /// Value that a guest sees instead of a secret.
 const SECRET_PLACEHOLDER: &str = "secret";
 
-/// Validates against the schema first. Only conforming settings are passed to the plugin.
+/// The result of validating settings.
+#[derive(Debug)]
+pub struct SettingsReport {
+    /// The reasons to refuse them.
+    pub problems: Vec<SettingError>,
+    /// Likely mistakes, which the plugin logged as warnings during the call.
+    pub warnings: Vec<String>,
+}
+
+/// Validates settings that have no author to tell, and logs the warnings.
 pub(crate) async fn validate(
     host: &HostInner,
     plugin: Arc<LoadedPlugin>,
     settings: &Settings,
-    change: SettingsChange,
 ) -> Result<Vec<SettingError>, PluginError> {
+    let name = Arc::clone(&plugin.name);
+    let report = validate_change(host, plugin, settings, SettingsChange::default()).await?;
+    for message in report.warnings {
+        tracing::warn!(plugin = &*name, message, "plugin log");
+    }
+    Ok(report.problems)
+}
+
+/// Validates against the schema first. Only conforming settings are passed to the plugin.
+pub(crate) async fn validate_change(
+    host: &HostInner,
+    plugin: Arc<LoadedPlugin>,
+    settings: &Settings,
+    change: SettingsChange,
+) -> Result<SettingsReport, PluginError> {
     let mut problems = plugin.descriptor.validate(settings);
     problems.extend(validate_ports(&plugin, settings));
     if !problems.is_empty() {
-        return Ok(problems);
+        return Ok(SettingsReport { problems, warnings: Vec::new() });
     }
     let mut settings = settings.clone();
     for key in plugin.descriptor.secrets() {
@@ -46,15 +69,17 @@ async fn call_validate(
     plugin: &LoadedPlugin,
     settings: &Settings,
     change: SettingsChange,
-) -> Result<Vec<SettingError>, PluginError> {
+) -> Result<SettingsReport, PluginError> {
     // Secrets are already masked.
     let no_secrets = SealedSecrets::default();
     let export = ValidateCall(guest_settings(&plugin.descriptor, &no_secrets, settings));
     let request = CallRequest {
         caller: PluginCaller::for_validation(settings),
-        scope: CallScope::Validation(change),
+        scope: CallScope::Validation(change, Vec::new()),
         ..CallRequest::for_metadata()
     };
     let report = call::call(plugin, request, &export).await;
-    report.result.map(descriptor::problems).map_err(|failure| failure.without_io(&plugin.name, report.took))
+    let problems = report.result.map_err(|failure| failure.without_io(&plugin.name, report.took))?;
+    let warnings = if let CallScope::Validation(_, warnings) = report.scope { warnings } else { Vec::new() };
+    Ok(SettingsReport { problems: descriptor::problems(problems), warnings })
 }

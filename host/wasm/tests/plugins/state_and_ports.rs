@@ -93,7 +93,7 @@ async fn new_rules_apply_only_to_new_values() {
         let settings = Settings::from([(key.into(), value.into())]);
         let problems = async |stored| {
             let change = SettingsChange::new(&settings, stored, older_release);
-            check.validate_change(&settings, change).await.unwrap()
+            check.validate_change(&settings, change).await.unwrap().problems
         };
         let found = problems(None).await;
         assert_eq!(found.first().and_then(|problem| problem.message.split(';').next()), expected);

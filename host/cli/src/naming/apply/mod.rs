@@ -18,6 +18,7 @@ use muster_base::escape;
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::service::KEY_KEEP;
+use muster_settings::MetadataOwner;
 use muster_settings::declaration::{self, Declarations, DeclaredService};
 use plan::{Action, Change};
 use serde_json::{Value, json};
@@ -59,6 +60,15 @@ pub(crate) fn run(arguments: &ApplyArgs) -> Result<u8, Failure> {
     runtime()?.block_on(apply(arguments, &declared))
 }
 
+fn warn_of_unknown_keys(client: &ServiceClient<'_>, declared: &DeclaredService) {
+    let instance_keys: BTreeSet<_> = declared.instances.iter().flat_map(|one| one.metadata.keys()).collect();
+    let mut warnings = MetadataOwner::Service.warnings(declared.metadata.keys());
+    warnings.extend(MetadataOwner::Instance.warnings(instance_keys));
+    for warning in warnings {
+        warn(format!("service {}: {warning}", client.label()));
+    }
+}
+
 async fn apply(
     arguments: &ApplyArgs,
     Declarations { services, bindings }: &Declarations,
@@ -70,13 +80,14 @@ async fn apply(
     }
     let checks = services.iter().flat_map(|declared| declared.checks.values());
     let checks = checks.chain(bindings.values().map(|check| &check.settings));
-    let warnings: BTreeSet<_> = checks.clone().filter_map(|check| check.checker.warning()).collect();
+    let warnings: BTreeSet<_> = checks.clone().flat_map(|check| check.checker.warnings()).collect();
     warnings.into_iter().for_each(warn);
     let types: Vec<_> = checks.map(|check| check.checker.kind.as_str()).collect();
     let may_lack_plugin = warn_of_missing_checks(server, &types).await;
     let mut plans = Vec::new();
     for declared in services {
         let client = ServiceClient { server, key: declared.key.clone() };
+        warn_of_unknown_keys(&client, declared);
         let changes = plan_service(&client, declared, *prune).await;
         let (current, changes) = changes.map_err(|reason| {
             Failure::failed(format!("service {}: {reason}\nnothing was changed", client.label()))
@@ -246,9 +257,15 @@ async fn plan_service(
     }
     let mut stored_checkers = BTreeSet::new();
     for (cluster, check) in &declared.checks {
-        let is_stored = client.validate_check(cluster, &check.checker).await;
-        if is_stored.map_err(|reason| Failure::failed(format!("check of cluster {cluster}: {reason}")))? {
+        let validated = client.validate_check(cluster, &check.checker).await;
+        let validated =
+            validated.map_err(|reason| Failure::failed(format!("check of cluster {cluster}: {reason}")))?;
+        if validated.stored {
             stored_checkers.insert(cluster.as_str());
+        } else {
+            for warning in validated.warnings {
+                warn(format!("the new check of {}, cluster {cluster}: {warning}", client.label()));
+            }
         }
     }
     let changes = plan::plan(declared, current.as_ref(), &stored_checkers, prune);

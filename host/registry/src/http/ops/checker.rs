@@ -15,7 +15,7 @@ use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
 use muster_core::{ServiceKey, check_timing};
-use muster_wasm::{PluginHost, SettingsChange};
+use muster_wasm::{PluginHost, SettingsChange, SettingsReport};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -53,6 +53,7 @@ impl From<CheckerError> for ApiError {
 }
 
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
+/// Also returns the plugin's warnings.
 ///
 /// # Errors
 /// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and
@@ -61,12 +62,12 @@ pub(crate) async fn parse(
     call: &Call<'_>,
     text: &str,
     stored: Option<&CheckerSettings>,
-) -> Result<CheckerSettings, CheckerError> {
+) -> Result<(CheckerSettings, Vec<String>), CheckerError> {
     let app = call.app;
     let mut checker = read(text)?;
     if checker.is_none() {
         checker.settings.clear();
-        return Ok(checker);
+        return Ok((checker, Vec::new()));
     }
     restore_redacted(&mut checker, stored);
     let Some(plugin) = app.plugins.health_check(&checker.kind) else {
@@ -82,8 +83,8 @@ pub(crate) async fn parse(
     // An older member would store a check that it cannot run, and misjudge its share of the instances.
     let older_release = (!app.naming.all_members_support(MAX_COMMAND_LEVEL)).then_some(PREVIOUS_RELEASE);
     let change = SettingsChange::new(&checker.settings, stored, older_release);
-    let problems = plugin.validate_change(&checker.settings, change).await;
-    let problems = problems.map_err(|error| ApiError::internal(&error))?;
+    let report = plugin.validate_change(&checker.settings, change).await;
+    let SettingsReport { problems, warnings } = report.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
         return Err(CheckerError::Settings { kind: checker.kind, problems });
     }
@@ -91,10 +92,17 @@ pub(crate) async fn parse(
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
     resolved.map_err(|error| invalid_settings(&checker.kind, &[error]))?;
     checker_policy::warn_of_literal_secrets(&plugin.descriptor(), &checker.settings, stored);
-    if let Some(warning) = checker.warning().filter(|_| stored != Some(&checker.settings)) {
+    for warning in checker.warnings().into_iter().filter(|_| stored != Some(&checker.settings)) {
         tracing::warn!(warning, "health check ignores a part of its settings");
     }
-    Ok(checker)
+    Ok((checker, warnings))
+}
+
+/// Logs the warnings about a check that is being saved. Nacos's response has no place for them.
+pub(crate) fn log_warnings(scope: &impl std::fmt::Display, warnings: &[String]) {
+    for warning in warnings {
+        tracing::warn!(%scope, %warning, "health check has a likely mistake");
+    }
 }
 
 /// Checks that the caller may replace the `stored` checker by the `previous` one, and that the active

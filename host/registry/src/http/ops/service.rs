@@ -23,6 +23,7 @@ use muster_core::service::{
     CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_HIDE_FAILING, KEY_KEEP, ServiceMetadata,
 };
 use muster_protocols::http::HttpResult;
+use muster_settings::MetadataOwner;
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ pub(crate) use muster_api::naming::decimal;
 pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
     catch_up::unless(call, &service, |found| found.is_none()).await?;
+    warn_of_unknown_keys(&service, MetadataOwner::Service, &metadata.metadata);
     call.app.naming.create_service(service, metadata).await?;
     Ok(done(call))
 }
@@ -41,6 +43,7 @@ pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
     catch_up::with_service(call, &service).await?;
     let _guard = condition::check(call, &service).await?;
+    warn_of_unknown_keys(&service, MetadataOwner::Service, &metadata.metadata);
     call.app.naming.update_service(service, metadata).await?;
     Ok(done(call))
 }
@@ -57,6 +60,13 @@ pub(crate) fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), 
         service,
         ServiceMetadata { ephemeral, protect_threshold, metadata, selector, ..ServiceMetadata::default() },
     ))
+}
+
+fn warn_of_unknown_keys(service: &ServiceKey, owner: MetadataOwner, metadata: &Metadata) {
+    for warning in owner.warnings(metadata.iter().map(|(key, _)| key)) {
+        let namespace = service.namespace();
+        tracing::warn!(namespace, service = %service.grouped(), warning, "unknown metadata key");
+    }
 }
 
 fn validate_flags(metadata: &Metadata, keys: &[&str]) -> Result<(), ApiError> {
@@ -200,10 +210,12 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
         );
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
-    let checker = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
+    let (checker, warnings) = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     check_options::admit_cluster(call, &service, cluster, &settings)?;
     let _guard = condition::check(call, &service).await?;
+    warn_of_unknown_keys(&service, MetadataOwner::Cluster, &settings.metadata);
+    checker::log_warnings(&service, &warnings);
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(done(call))
 }
@@ -220,7 +232,7 @@ pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
 pub(crate) async fn parse_checker(
     call: &Call<'_>,
     stored: Option<&CheckerSettings>,
-) -> Result<CheckerSettings, ApiError> {
+) -> Result<(CheckerSettings, Vec<String>), ApiError> {
     Ok(checker::parse(call, call.params.required("healthChecker")?, stored).await?)
 }
 

@@ -111,7 +111,7 @@ async fn parse(
     call: &Call<'_>,
     scope: &BindingScope,
     check: CheckDefinition,
-) -> Result<BoundCheck, ApiError> {
+) -> Result<(BoundCheck, Vec<String>), ApiError> {
     let stored = begin(call, scope).await?;
     let metadata =
         check_timing::to_metadata([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
@@ -125,7 +125,7 @@ async fn parse(
     if check.protect_threshold.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
         return Err(ApiError::illegal("protectThreshold: must be from 0 to 1"));
     }
-    let checker =
+    let (checker, warnings) =
         checker::parse(call, &json!(check.health_checker).to_string(), checker_of(stored.as_ref())).await?;
     let settings = ClusterSettings { checker, metadata, ..ClusterSettings::default() }.with_port(check.port);
     let bound = BoundCheck {
@@ -136,24 +136,26 @@ async fn parse(
         protect_threshold: check.protect_threshold.map(|share| share as f32),
     };
     check_options::admit_binding(call, &bound)?;
-    Ok(bound)
+    Ok((bound, warnings))
 }
 
 async fn compare(call: &Call<'_>, request: CompareCheckBinding) -> Result<BindingComparison, ApiError> {
-    let check = parse(call, &request.scope, request.check).await?;
+    let (check, warnings) = parse(call, &request.scope, request.check).await?;
     make_room(&call.app.published().check_rules(), &request.scope)?;
-    comparison::run(call, &request.scope, &check, request.time_limit_millis).await
+    let comparison = comparison::run(call, &request.scope, &check, request.time_limit_millis).await?;
+    Ok(BindingComparison { warnings: [warnings, comparison.warnings].concat(), ..comparison })
 }
 
 async fn bind(
     call: &Call<'_>,
     BindCheck { scope, check, force }: BindCheck,
 ) -> Result<CheckBinding, ApiError> {
-    let check = parse(call, &scope, check).await?;
+    let (check, warnings) = parse(call, &scope, check).await?;
     if !force && let Some(objection) = comparison::run(call, &scope, &check, None).await?.objection() {
         let text = format!("{objection}; nothing was saved. Correct the check, or set force");
         return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
     }
+    checker::log_warnings(&scope, &warnings);
     commit(call, scope, Some(check)).await
 }
 

@@ -146,8 +146,8 @@ async fn validate_check(call: &Call<'_>) -> Result<ValidatedCheck, ApiError> {
     let metadata = call.app.published().get(&key).and_then(|published| published.snapshot.metadata.clone());
     let stored = metadata.as_ref().and_then(|metadata| metadata.clusters.get(forms::cluster(call)));
     let stored = stored.map(|settings| &settings.checker);
-    let parsed = service::parse_checker(call, stored).await?;
-    Ok(ValidatedCheck { stored: stored == Some(&parsed) })
+    let (parsed, warnings) = service::parse_checker(call, stored).await?;
+    Ok(ValidatedCheck { stored: stored == Some(&parsed), warnings })
 }
 
 /// Removes the stored settings of a service cluster, so that its named or default check applies again.

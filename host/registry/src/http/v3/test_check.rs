@@ -36,9 +36,11 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let check_port =
         if use_instance_port { instance.port } else { call.params.required_number("checkPort")? };
     let text = call.params.required("healthChecker")?;
-    let checker = match checker::parse(call, text, stored.map(|stored| &stored.checker)).await {
-        Ok(checker) if checker.is_none() => return Ok(invalid(&[whole("the type NONE checks nothing")])),
-        Ok(checker) => checker,
+    let (checker, warnings) = match checker::parse(call, text, stored.map(|stored| &stored.checker)).await {
+        Ok((checker, _)) if checker.is_none() => {
+            return Ok(invalid(&[whole("the type NONE checks nothing")]));
+        }
+        Ok(parsed) => parsed,
         Err(CheckerError::Settings { problems, .. }) => return Ok(invalid(&problems)),
         Err(CheckerError::Other(error)) if error.status() == http::StatusCode::BAD_REQUEST => {
             return Ok(invalid(&[whole(&error.text())]));
@@ -59,7 +61,7 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     };
     if call.params.flag("compare", call.bool_syntax())? != Some(true) {
         let result = Some(run(call, &key, &instance, settings).await?);
-        return Ok(CheckTest { errors: Vec::new(), result, current: None, changes: None, faults });
+        return Ok(CheckTest { errors: Vec::new(), warnings, result, current: None, changes: None, faults });
     }
     let check = call.app.published().check_rules().select(&key, &instance, snapshot.metadata.as_deref());
     let is_checked = crate::http::survey::summary::is_probed(&snapshot, &check);
@@ -76,7 +78,14 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
             || current.outcome.0 != result.outcome.0
             || check.facts.metadata.iter().any(|name| current.facts.get(name) != result.facts.get(name))
     });
-    Ok(CheckTest { errors: Vec::new(), result: Some(result), current, changes: Some(changes), faults })
+    Ok(CheckTest {
+        errors: Vec::new(),
+        warnings,
+        result: Some(result),
+        current,
+        changes: Some(changes),
+        faults,
+    })
 }
 
 async fn run(
@@ -136,10 +145,13 @@ async fn simulate_faults(
     Ok(rows.map(|rows| rows.into_iter().map(fault_view).collect()))
 }
 
-fn fault_view(FaultVerdict { fault, description, verdict }: FaultVerdict) -> CheckFaultResult {
+fn fault_view(row: FaultVerdict) -> CheckFaultResult {
+    let fault = row.name();
+    let FaultVerdict { case, verdict, .. } = row;
     CheckFaultResult {
-        fault: fault.to_owned(),
-        description: description.to_owned(),
+        fault,
+        description: case.title(),
+        step: case.step.map(|step| step.name),
         outcome: verdict.outcome.into(),
         code: verdict.code,
         message: verdict.message,
@@ -158,5 +170,12 @@ fn whole(message: &str) -> SettingError {
 fn invalid(problems: &[SettingError]) -> CheckTest {
     let errors =
         problems.iter().cloned().map(|SettingError { key, message }| CheckTestError { key, message });
-    CheckTest { errors: errors.collect(), result: None, current: None, changes: None, faults: None }
+    CheckTest {
+        errors: errors.collect(),
+        warnings: Vec::new(),
+        result: None,
+        current: None,
+        changes: None,
+        faults: None,
+    }
 }

@@ -10,6 +10,7 @@ import { NamespaceField } from '../../../ui/Namespace';
 import { Notice } from '../../../ui/Notice';
 import { common } from '../../../ui/text';
 import { CheckerFields, PortField } from '../check/CheckerFields';
+import { CheckWarnings } from '../check/CheckWarnings';
 import { filled, useCheckTypes } from '../check/checkTypes';
 import { TIMING } from '../check/TimingFields';
 import { t as checkText } from '../check/text';
@@ -138,6 +139,7 @@ export function BindDialog({
           </CheckerFields>
         )}
       </Async>
+      <CheckWarnings warnings={result?.warnings} />
       {result ? (
         <Comparison result={result} isExemption={type === 'NONE'} />
       ) : (

@@ -12,6 +12,7 @@ import { parseMetadata } from '../metadata';
 import { useWritePermission } from '../service';
 import { type Fields, metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from '../useSettingsForm';
 import { CheckerFields, PortField } from './CheckerFields';
+import { SavedCheckWarnings } from './CheckWarnings';
 import { type CheckType, filled, storedValues } from './checkTypes';
 import { keepService } from './keepService';
 import { type Test, TestCheck } from './TestCheck';
@@ -138,6 +139,9 @@ export function CheckForm(props: Props): JSX.Element {
           <ManualLink page={type === 'SCRIPT' ? 'recipes' : 'healthChecks'} />
         </div>
         <div class="stack form-actions">
+          {source.kind === 'api' && cluster.healthChecker.type === 'SCRIPT' && !missing && (
+            <SavedCheckWarnings check={{ ...target, healthChecker: JSON.stringify(cluster.healthChecker) }} />
+          )}
           {form.notices}
           <div class="row">
             <Button submit variant="primary" missing={missing} disabled={form.isPending}>

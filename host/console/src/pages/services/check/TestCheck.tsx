@@ -13,6 +13,7 @@ import { Notice } from '../../../ui/Notice';
 import { Properties } from '../../../ui/Properties';
 import { Status, Tags } from '../../../ui/Status';
 import type { Instance } from '../service';
+import { CheckWarnings } from './CheckWarnings';
 import { Faults } from './Faults';
 import { t } from './text';
 
@@ -22,6 +23,8 @@ const MAX_INSTANCES = 100;
 const CONCURRENCY = 4;
 /** Maximum number of unchanged verdicts that are listed after the changed ones. */
 const MAX_UNCHANGED = 3;
+/** The fact in which a probe reports a warning for the check's author. */
+const LIKELY_MISTAKE = 'likely-mistake';
 
 export type Test = Schemas['CheckTest'] & { address: string };
 
@@ -36,7 +39,9 @@ interface Props {
 
 function Verdict({ outcome, code, message, facts, durationMillis }: Schemas['CheckTestResult']): JSX.Element {
   const cause = causeText(code, message);
-  const otherFacts = Object.entries(facts).filter(([name, value]) => !cause.includes(`${name} ${value}`));
+  const otherFacts = Object.entries(facts).filter(
+    ([name, value]) => name !== LIKELY_MISTAKE && !cause.includes(`${name} ${value}`),
+  );
   return (
     <div>
       <Status tone={outcomeTone(outcome)}>{outcomes[outcome]}</Status>
@@ -65,8 +70,10 @@ function Results({ tests, total }: { tests: Test[]; total: number }): JSX.Elemen
   }
   const changed = tests.filter(({ changes }) => changes !== false);
   const unchanged = tests.filter(({ changes }) => changes === false).slice(0, MAX_UNCHANGED);
+  const warnings = tests.flatMap((test) => (test.warnings ?? []).concat(test.result?.facts[LIKELY_MISTAKE] ?? []));
   return (
     <div role="status" class="stack check-results">
+      <CheckWarnings warnings={warnings} />
       <p>
         {tests.some(({ changes }) => changes == null) ? t.notCompared : t.changes(changed.length, tests.length)}{' '}
         {total > tests.length && t.notProbed(total - tests.length)}
