@@ -116,7 +116,7 @@ fn the_other_kinds_build_pass_their_tests_and_conform() {
 }
 
 #[test]
-fn a_hook_builds_conforms_and_is_rebuilt_without_its_manifest() {
+fn a_hook_builds_conforms_and_is_rebuilt_without_its_manifest_and_has_backtraces() {
     let dir = TempDir::with_prefix("muster-hook-").expect("a temporary directory");
     let script = r#"
         muster plugin wit interfaces
@@ -136,10 +136,26 @@ fn a_hook_builds_conforms_and_is_rebuilt_without_its_manifest() {
         # A crate that has neither a manifest nor a crate type.
         rm plugin.toml
         sed -i '/^crate-type/d' Cargo.toml
+        # The same build gets some mistakes.
+        sed -i 's/_\(: &Settings, endpoints.*\)/settings\1 mistakes::make(settings.text("url"));/' src/lib.rs
+        echo 'mod mistakes;' >> src/lib.rs
+        echo 'use std::{hint::black_box, time::Duration};
+            pub fn make(url: &str) {
+                if url.ends_with("panic") { black_box(Duration::ZERO - black_box(Duration::MAX)); }
+                if url.ends_with("allocate") { black_box(vec![1_u8; 1 << 30]); }
+                if url.ends_with("loop") { loop { black_box(url); } }
+            }' > src/mistakes.rs
         muster plugin build
         test ! -e dist/own.sig
+        test "$(wc -c < dist/own.wasm)" -lt 500000
+        for mistake in panic allocate loop; do
+            muster plugin run . --deadline 60s --settings '{"url":"http://127.0.0.1:1/'$mistake'"}' || true
+        done
     "#;
     let output = bash(dir.path(), script, &[]);
+    for line in 3..=5 {
+        assert!(output.contains(&format!("own::mistakes::make at src/mistakes.rs:{line}")), "{output}");
+    }
     for line in ["own: conforms", "run exits with 3", r#"fetch = ["url"]"#, "Removed ./dist/own.sig"] {
         assert!(output.contains(line), "no {line:?} in {output}");
     }

@@ -1,8 +1,9 @@
 //! `muster plugin build`: builds a project with cargo or its own script, and writes the component and
 //! manifest to `dist/`.
 
-use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
-use super::{Failure, first_manifest, load_component};
+use super::project::{self, MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
+use super::sources::{SourceDigests, record_build};
+use super::{Failure, debug_info, first_manifest, load_component};
 use muster_command::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
@@ -20,14 +21,32 @@ pub struct BuildArgs {
     project: PathBuf,
 }
 
-pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
-    let root = &build.project;
+pub(super) fn run(arguments: &BuildArgs) -> Result<u8, Failure> {
+    let (component, inspection) = build(&arguments.project)?;
+    let manifest = manifest(&arguments.project)?;
+    // Load it as a node would, to catch a wrong name or a missing grant.
+    runtime()?.block_on(async { load_component(&component.to_string_lossy()).await.map(drop) })?;
+    print_line(&format!(
+        "{}  {}  {} bytes\nsha256 {}\nnext: muster plugin check {}",
+        component.display(),
+        manifest.plugin.name,
+        inspection.size,
+        inspection.sha256,
+        component.display()
+    ));
+    Ok(exit::OK)
+}
+
+/// Builds the project, and returns the path and the properties of its component.
+pub(super) fn build(root: &Path) -> Result<(PathBuf, ComponentInfo), Failure> {
     let manifest_path = root.join(MANIFEST);
     if manifest_path.exists() {
         // Report a mistake before spending time on the build.
         manifest(root)?;
     }
-    let built = match toolchain(root)? {
+    let toolchain = toolchain(root)?;
+    let sources = SourceDigests::read(root);
+    let built = match toolchain {
         Toolchain::Cargo => {
             check_target_installed(root)?;
             compile(root)?
@@ -40,21 +59,13 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
             .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
         print_line(&format!("Wrote {}. Review its grants:\n\n{text}", manifest_path.display()));
     }
-    let manifest = manifest(root)?;
     let component = component_path(root)?;
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
-    let inspection = write_dist(root, &wasm, &component)?;
-    // Load it as a node would, to catch a wrong name or a missing grant.
-    runtime()?.block_on(async { load_component(&component.to_string_lossy()).await.map(drop) })?;
-    print_line(&format!(
-        "{}  {}  {} bytes\nsha256 {}\nnext: muster plugin check {}",
-        component.display(),
-        manifest.plugin.name,
-        inspection.size,
-        inspection.sha256,
-        component.display()
-    ));
-    Ok(exit::OK)
+    // The inspection explains a malformed file.
+    let inspection = write_dist(root, debug_info::strip(&wasm).as_ref().unwrap_or(&wasm), &component)?;
+    project::write(&root.join(project::UNSTRIPPED), &wasm)?;
+    record_build(root, &sources, &built, &inspection.sha256)?;
+    Ok((component, inspection))
 }
 
 fn check_target_installed(root: &Path) -> Result<(), Failure> {

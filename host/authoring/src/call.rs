@@ -151,6 +151,15 @@ impl LoadedPlugin {
         TestCallReport { backtrace: backtrace::resolve(&self.component, &report.backtrace), ..report }
     }
 
+    /// Records a call. Only a script keeps its summaries: the author of a plugin needs the steps of the trace.
+    pub(super) async fn record_for_author(&self, call: LiveCall) -> Result<TestCallReport, Failure> {
+        let mut report = self.record(call).await?;
+        if !self.is_script() {
+            report.calls.clear();
+        }
+        Ok(report)
+    }
+
     /// Returns whether it is the bundled `SCRIPT`, whose origin is its name.
     pub(super) fn is_script(&self) -> bool {
         self.component.origin == Path::new(SCRIPT_CHECK)
@@ -195,17 +204,12 @@ impl PluginCallArgs {
         [&self.script, &self.config, &self.instances, &self.events].into_iter().flatten()
     }
 
-    /// Loads the plugin, calls it and records a trace.
-    pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
+    /// Loads the plugin and builds its call. It fails if the target's name cannot be resolved.
+    pub(super) async fn resolve(&self) -> Result<(LoadedPlugin, LiveCall), Failure> {
         let (loaded, call) = self.prepare(CallCommand::Run).await?;
         let target = self.target.as_deref().unwrap_or_default();
         let call = call.map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
-        let mut report = loaded.record(call).await?;
-        if !loaded.is_script() {
-            // The author of a plugin needs the steps of the trace.
-            report.calls.clear();
-        }
-        Ok((loaded, report))
+        Ok((loaded, call))
     }
 
     /// Loads the plugin and builds its call. A target whose name cannot be resolved has a verdict instead.
@@ -329,8 +333,10 @@ impl PluginCallArgs {
             let unreadable = |error| Failure::usage(format!("--script {}: {error}", file.display()));
             plugin_settings.insert("script".into(), read_script(file).map_err(unreadable)?);
         }
-        let SettingsReport { problems, warnings } =
-            loaded.settings_report(&plugin_settings).await.map_err(Failure::failed)?;
+        let SettingsReport { problems, warnings } = loaded
+            .settings_report(&plugin_settings)
+            .await
+            .map_err(|error| backtrace::failure(error, &loaded.host, &loaded.component))?;
         warnings.into_iter().for_each(muster_command::warn);
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
@@ -374,6 +380,11 @@ pub(super) fn filter_call(
         settings,
         deadline,
     }
+}
+
+/// Returns whether a health check found its target healthy.
+pub(super) fn passed(end: &TraceEnd) -> bool {
+    matches!(end, TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning")
 }
 
 /// Returns the exit code for a call's result.

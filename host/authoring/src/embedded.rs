@@ -14,6 +14,7 @@ pub(super) use files;
 /// The SDK sources.
 pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "README.md",
+    "docs/debugging.md",
     "docs/manifest.md",
     "docs/other-languages.md",
     "docs/rust-api.md",

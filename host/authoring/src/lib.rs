@@ -1,13 +1,17 @@
 //! The subcommands of `muster plugin` for authors: create, build, test, sign and distribute a plugin.
 //! None needs a node.
 
+mod backtrace;
 mod bench;
 mod build;
 mod call;
+mod causes;
 mod check;
+mod debug_info;
 mod diff;
 mod embedded;
 mod events;
+mod faults;
 mod first_manifest;
 mod fuzz;
 mod inspect;
@@ -21,6 +25,8 @@ mod project;
 mod run;
 mod ship;
 mod sign;
+mod sources;
+mod watch;
 mod wit;
 
 pub use probe::{ProbeRunArgs, probe};
@@ -130,7 +136,7 @@ pub fn run(command: Command) -> Result<u8, Failure> {
         Command::Sign(sign) => sign::sign(&sign),
         Command::Verify(verify) => sign::verify(&verify),
         Command::List { config, output } => inspect::list(config, output),
-        Command::Run(run) => run::run(&run),
+        Command::Run(run) => watch::run(&run, || run::run(&run)),
         Command::Record(record) => run::record(&record),
         Command::Replay(replay) => run::replay(&replay),
         Command::Check(check) => check::run(&check),

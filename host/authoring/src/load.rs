@@ -1,6 +1,7 @@
 //! Finds the plugin that an argument names, and loads it into a host of its own.
 
-use crate::project;
+use crate::{backtrace, project, sources};
+use muster_base::shell;
 use muster_command::Failure;
 use muster_core::plugin::PluginKind;
 use muster_rollout::plugins::{self, PluginComponent, SCRIPT_CHECK};
@@ -35,7 +36,8 @@ pub(crate) async fn load_with_grants(
 }
 
 pub(crate) async fn load_one(host: &PluginHost, component: PluginComponent) -> Result<PluginInfo, Failure> {
-    let mut infos = plugins::load(host, vec![component]).await.map_err(Failure::failed)?;
+    let loaded = plugins::load(host, vec![component.clone()]).await;
+    let mut infos = loaded.map_err(|error| backtrace::failure(error, host, &component))?;
     infos.pop().ok_or_else(|| Failure::failed("no plugin was loaded"))
 }
 
@@ -70,6 +72,10 @@ pub(crate) fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
     let mut path = PathBuf::from(plugin);
     if path.join(project::MANIFEST).is_file() {
         path = project::component_path(&path)?;
+        if !path.is_file() {
+            let fix = format!("run `muster plugin build {}`", shell::quote(plugin));
+            return Err(Failure::usage(format!("{} has not been built; {fix}", path.display())));
+        }
     }
     if !path.is_file() {
         let names: Vec<_> = bundled.iter().map(|component| component.manifest.plugin.name.as_str()).collect();
@@ -86,6 +92,7 @@ fn find(plugin: &str) -> Result<PluginComponent, Failure> {
     match locate(plugin)? {
         PluginLocation::Bundled(component) => Ok(*component),
         PluginLocation::File(path) if path.with_extension("toml").is_file() => {
+            sources::check_build(plugin, &path)?;
             plugins::read_plugin(&path).map_err(Failure::failed)
         }
         PluginLocation::File(path) => without_manifest(&path),

@@ -2,26 +2,20 @@
 //! has always had.
 
 use crate::call::{CallCommand, LoadedPlugin, as_text, code, end_lines, saved_state};
+use crate::faults;
 use crate::run::{self, PluginRunArgs};
-use muster_command::columns::with_header;
-use muster_command::{Failure, exit, runtime};
+use crate::{backtrace, watch};
+use muster_command::{Failure, runtime};
 use muster_core::plugin::Verdict;
-use muster_wasm::{FaultVerdict, HostCall, LiveCall, TraceEnd, TraceStep};
+use muster_wasm::{HostCall, LiveCall, TraceEnd, TraceStep};
 use serde_json::{Value, json};
 use std::time::Duration;
-
-/// The target that a check sees if only faults are simulated. Nothing is sent to it.
-const SIMULATED_TARGET: &str = "127.0.0.1:1";
 
 #[derive(Debug, clap::Args)]
 #[expect(missing_docs, reason = "clap would show it as the description of the command")]
 pub struct ProbeRunArgs {
     #[command(flatten)]
     run: PluginRunArgs,
-    /// Also show the verdicts for a simulated closed port, silence, status 500, empty body and cut-off
-    /// response; without --target, only these
-    #[arg(long, conflicts_with = "trace")]
-    faults: bool,
 }
 
 /// The output and exit code of the command.
@@ -32,32 +26,31 @@ struct ProbeOutput {
     steps: Vec<TraceStep>,
 }
 
-/// Probes a target once, and returns the exit code.
-pub fn probe(ProbeRunArgs { run: arguments, faults }: &ProbeRunArgs) -> Result<u8, Failure> {
+/// Probes a target, and returns the exit code.
+pub fn probe(arguments: &ProbeRunArgs) -> Result<u8, Failure> {
+    watch::run(&arguments.run, || probe_once(arguments))
+}
+
+fn probe_once(ProbeRunArgs { run: arguments }: &ProbeRunArgs) -> Result<u8, Failure> {
     if arguments.trace.is_some() {
         return run::run(arguments);
     }
-    let mut call_arguments = arguments.call.clone();
-    let only_simulates = *faults && call_arguments.target.is_none();
-    if only_simulates {
-        call_arguments.target = Some(SIMULATED_TARGET.to_owned());
+    if arguments.faults && arguments.call.target.is_none() {
+        return faults::show_alone(&arguments.call, CallCommand::Probe, arguments.output);
     }
     let runtime = runtime()?;
-    let (loaded, call) = runtime.block_on(call_arguments.prepare(CallCommand::Probe))?;
+    let (loaded, call) = runtime.block_on(arguments.call.prepare(CallCommand::Probe))?;
     let ProbeOutput { mut json, mut text, exit_code, steps } = match &call {
-        Ok(_) if only_simulates => {
-            ProbeOutput { json: json!({}), text: String::new(), exit_code: exit::OK, steps: Vec::new() }
-        }
         Ok(call) => runtime.block_on(probe_target(&loaded, call.clone()))?,
         Err(verdict) => unresolved(verdict),
     };
-    if *faults && let Ok(LiveCall::Check(call)) = call {
-        let version = loaded.version().map_err(Failure::failed)?;
-        let rows = runtime.block_on(version.simulate_faults(call, steps)).map_err(Failure::failed)?;
-        json["faults"] = rows.iter().map(fault_json).collect();
-        text = format!("{text}\n\n{}", fault_table(&rows));
+    if arguments.faults
+        && let Ok(LiveCall::Check(call)) = call
+    {
+        let rows = runtime.block_on(faults::simulate(&loaded, call, steps))?;
+        faults::append(&rows, &mut json, &mut text);
     }
-    arguments.output.show(&json, text.trim_start())?;
+    arguments.output.show(&json, &text)?;
     Ok(exit_code)
 }
 
@@ -70,11 +63,14 @@ async fn probe_target(loaded: &LoadedPlugin, call: LiveCall) -> Result<ProbeOutp
     let mut json = end_json(&report.outcome, report.timeout_message.as_deref());
     json["ms"] = millis(report.took);
     json["calls"] = report.calls.iter().map(call_json).collect();
+    if !report.backtrace.is_empty() {
+        json["backtrace"] = backtrace::as_json(&report.backtrace);
+    }
     Ok(ProbeOutput {
         json,
         text: as_text(&report),
         exit_code: code(&report.outcome),
-        steps: report.trace.steps,
+        steps: report.unmasked_steps,
     })
 }
 
@@ -85,18 +81,6 @@ fn unresolved(verdict: &Verdict) -> ProbeOutput {
     json["ms"] = millis(Duration::ZERO);
     json["calls"] = json!([]);
     ProbeOutput { json, text: end_lines(&end).join("\n"), exit_code: code(&end), steps: Vec::new() }
-}
-
-fn fault_json(FaultVerdict { fault, verdict, .. }: &FaultVerdict) -> Value {
-    let Verdict { outcome, code, message, .. } = verdict;
-    json!({"fault": fault, "verdict": outcome.as_str(), "code": code, "message": message})
-}
-
-fn fault_table(rows: &[FaultVerdict]) -> String {
-    let cells = |FaultVerdict { description, verdict, .. }: &FaultVerdict| {
-        [*description, verdict.outcome.as_str(), &verdict.code, &verdict.message].map(str::to_owned).to_vec()
-    };
-    with_header(&["FAULT", "VERDICT", "CODE", "MESSAGE"], rows.iter().map(cells))
 }
 
 fn end_json(end: &TraceEnd, timeout_message: Option<&str>) -> Value {

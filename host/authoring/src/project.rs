@@ -13,6 +13,8 @@ pub(super) const MANIFEST: &str = "plugin.toml";
 const SCRIPT: &str = "build";
 /// Output path of the build script.
 const SCRIPT_OUTPUT: &str = "target/component.wasm";
+/// The last build with its debug information.
+pub(super) const UNSTRIPPED: &str = "target/muster/unstripped.wasm";
 
 /// The build method of a project.
 #[derive(Debug, PartialEq, Eq)]
@@ -96,9 +98,14 @@ fn spawn_error(script: &Path, error: &io::Error) -> Failure {
 /// Returns the compilation cache directory if the component belongs to a project, whose author loads it
 /// repeatedly. The cache is never inside the project, which may be untrusted.
 pub(super) fn compile_cache_dir(component: &Path) -> Option<PathBuf> {
+    root_of(component).and_then(|_| user_cache())
+}
+
+/// Returns the absolute path of the project whose `dist/` holds the component.
+pub(super) fn root_of(component: &Path) -> Option<PathBuf> {
     let dist = component.canonicalize().ok()?.parent()?.to_owned();
-    let is_project = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
-    is_project.then(user_cache).flatten()
+    let root = dist.parent()?;
+    (dist.ends_with("dist") && root.join(MANIFEST).is_file()).then(|| root.to_owned())
 }
 
 pub(super) fn user_cache() -> Option<PathBuf> {
@@ -110,6 +117,12 @@ fn user_cache_dir(xdg: Option<String>, home: Option<String>) -> Option<PathBuf> 
     let absolute = |path: Option<String>| path.map(PathBuf::from).filter(|path| path.is_absolute());
     let caches = absolute(xdg).or_else(|| absolute(home).map(|home| home.join(".cache")))?;
     Some(caches.join("muster/compiled"))
+}
+
+/// Writes a file, creating its directory if needed.
+pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), Failure> {
+    let directory = path.parent().map_or(Ok(()), fs::create_dir_all);
+    directory.and_then(|()| fs::write(path, content)).map_err(Failure::file("write", path))
 }
 
 pub(super) fn remove_if_exists(path: &Path) -> Result<(), Failure> {

@@ -1,10 +1,12 @@
 //! `muster plugin run`, `record` and `replay`: one call, live or from a trace.
 
 use super::Failure;
-use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
+use super::backtrace;
+use super::call::{CallCommand, LoadedPlugin, PluginCallArgs, as_json, as_text, code, passed};
+use super::faults;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, print_line, runtime};
-use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
+use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd, TraceInput};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
@@ -15,6 +17,13 @@ pub struct PluginRunArgs {
     /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     pub(super) trace: Option<PathBuf>,
+    /// Health check: also show the verdicts for simulated faults, of the whole target and of each step of the
+    /// probe; without --target, nothing is sent
+    #[arg(long, conflicts_with = "trace")]
+    pub(super) faults: bool,
+    /// Build and call again whenever a source of the project, the script or another input file is saved
+    #[arg(long)]
+    pub(super) watch: bool,
     #[command(flatten)]
     pub(super) output: OutputArgs,
 }
@@ -43,14 +52,27 @@ pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
     if let Some(trace) = &run.trace {
         return replay_files(&run.call.plugin, std::slice::from_ref(trace), run.output);
     }
-    let (_, report) = runtime()?.block_on(run.call.record())?;
-    run.output.show(&as_json(&report), &as_text(&report))?;
+    if run.faults && run.call.target.is_none() {
+        return faults::show_alone(&run.call, CallCommand::Run, run.output);
+    }
+    let runtime = runtime()?;
+    let (loaded, call) = runtime.block_on(run.call.resolve())?;
+    let simulated = run.faults.then(|| faults::check_call(&call)).transpose()?;
+    let report = runtime.block_on(loaded.record_for_author(call))?;
+    let mut json = as_json(&report);
+    let mut text = as_text(&report);
+    if let Some(call) = simulated {
+        let rows = runtime.block_on(faults::simulate(&loaded, call, report.unmasked_steps))?;
+        faults::append(&rows, &mut json, &mut text);
+    }
+    run.output.show(&json, &text)?;
     Ok(code(&report.outcome))
 }
 
 pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
     let runtime = runtime()?;
-    let (loaded, report) = runtime.block_on(record.call.record())?;
+    let (loaded, call) = runtime.block_on(record.call.resolve())?;
+    let report = runtime.block_on(loaded.record_for_author(call))?;
     if !loaded.is_replayable() {
         let plugin = loaded.name().to_owned();
         return Err(Failure::failed(format!(
@@ -98,7 +120,7 @@ fn replay_files(plugin: &str, files: &[PathBuf], output: OutputArgs) -> Result<u
         let mut results = Vec::new();
         for (file, trace) in traces {
             let report = loaded.host.replay(loaded.name(), &trace).await.map_err(Failure::failed)?;
-            results.push(ReplayResult { file, trace, report });
+            results.push(ReplayResult { file, trace, report: loaded.with_source_lines(report) });
         }
         Ok::<_, Failure>((loaded, results))
     })?;
@@ -136,7 +158,8 @@ fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) -> Result<(),
 }
 
 impl ReplayResult<'_> {
-    /// Formats a summary line: `ok` or `OTHER`, the file, and the outcome.
+    /// Formats a summary line: `ok` or `OTHER`, the file, and the outcome. The backtrace of an unexpected
+    /// trap follows it.
     fn line(&self) -> String {
         let status = if self.report.diverged.is_some() { "OTHER" } else { "ok" };
         let end = match &self.report.trace.end {
@@ -144,7 +167,11 @@ impl ReplayResult<'_> {
             TraceEnd::TimedOut => "timed-out".to_owned(),
             TraceEnd::Error { code, .. } => code.clone(),
         };
-        format!("{status:<7} {}  {end}", self.file.display())
+        let mut lines = vec![format!("{status:<7} {}  {end}", self.file.display())];
+        if self.report.diverged.is_some() {
+            lines.extend(backtrace::lines(&self.report.backtrace));
+        }
+        lines.join("\n")
     }
 
     fn diverged(&self) -> Option<String> {
@@ -152,8 +179,20 @@ impl ReplayResult<'_> {
     }
 }
 
+/// Reads the trace of a health check that passed.
+pub(super) fn read_passing(file: &Path) -> Result<CallTrace, Failure> {
+    let trace = read(file)?;
+    if !matches!(trace.header.input, TraceInput::Check(_)) || !passed(&trace.end) {
+        return Err(Failure::usage(format!(
+            "{}: must be a trace of a health check that passed",
+            file.display()
+        )));
+    }
+    Ok(trace)
+}
+
 /// Reads and parses a trace file.
-pub(super) fn read(file: &Path) -> Result<CallTrace, Failure> {
+fn read(file: &Path) -> Result<CallTrace, Failure> {
     let invalid = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
     let size = std::fs::metadata(file).map_err(|error| invalid(&error))?.len();
     if size > MAX_TRACE_BYTES as u64 {

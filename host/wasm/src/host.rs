@@ -6,6 +6,7 @@ use crate::kinds::push_filter::PushFilter;
 use crate::net::egress::{HostGrants, HostRule};
 use crate::policy::manifest::PluginManifest;
 use crate::policy::operator_limits::PluginLimitCaps;
+use crate::runtime::backtrace::StackFrame;
 use crate::runtime::client_certificates::CheckCertificate;
 use crate::runtime::code::{Compiler, LazyCode, run_on_new_thread};
 use crate::runtime::code_cache::CodeCache;
@@ -109,6 +110,7 @@ impl PluginHost {
             host_grants: HostGrants::new(options.hosts),
             limit_caps: options.limit_caps,
             name_server: options.name_server,
+            last_backtrace: Mutex::default(),
         };
         let inner = Arc::new(HostInner {
             shared: Arc::new(shared),
@@ -202,6 +204,12 @@ impl PluginHost {
     /// manifest requests them. Applies from the next dial, to all current and future versions.
     pub fn grant_hosts(&self, name: &str, hosts: Vec<HostRule>) {
         self.0.shared.host_grants.grant(name, hosts);
+    }
+
+    /// Takes the backtrace of the latest aborted call that has no report of its own, such as `describe` or
+    /// `validate`. It is meant for tools that make one call at a time.
+    pub fn take_backtrace(&self) -> Vec<StackFrame> {
+        std::mem::take(&mut *self.0.shared.last_backtrace.lock())
     }
 
     /// Returns whether background calls may start: at least a quarter of the permits are free.

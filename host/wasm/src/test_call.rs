@@ -6,8 +6,10 @@ use crate::input::candidates::{Candidate, CandidateColumn, Candidates, FilterSub
 use crate::input::requests::{CheckCall, FilterCall, HookCall, LookupCall, ThisNode};
 use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::{health_check, member_lookup, push_filter};
+use crate::runtime::backtrace::StackFrame;
 use crate::runtime::call::{CallCost, CallFailure, CallReport};
 use crate::runtime::plugin::LoadedPlugin;
+use crate::sandbox::stderr::without_backtrace_advice;
 use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{
     CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput,
@@ -43,6 +45,8 @@ pub enum LiveCall {
 pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
     pub trace: CallTrace,
+    /// The steps before tokens were masked, with which a login can be replayed. Never store or show them.
+    pub unmasked_steps: Vec<TraceStep>,
     /// The result as a node would count it. It differs from the end of the trace if a health check failed
     /// after a denial or at an address of a name, or if it has a token, which the trace masks.
     pub outcome: TraceEnd,
@@ -62,6 +66,8 @@ pub struct TestCallReport {
     pub denial_hint: Option<String>,
     /// The host calls in readable form, if a health check was called with [`CheckCall::trace`].
     pub calls: Vec<crate::HostCall>,
+    /// The call stack, if the plugin was aborted. It is not part of the trace.
+    pub backtrace: Vec<StackFrame>,
 }
 
 /// Error that prevented a test call.
@@ -130,7 +136,12 @@ impl PluginHost {
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
             let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
-            self.replay_with(plugin, trace, make_tape, Some(trace.end.clone())).await
+            let mut expected = trace.end.clone();
+            if let TraceEnd::Error { message, .. } = &mut expected {
+                // Traces from before 0.7.0 contain it.
+                *message = without_backtrace_advice(message);
+            }
+            self.replay_with(plugin, trace, make_tape, Some(expected)).await
         })
     }
 
@@ -288,6 +299,7 @@ impl TestCallSetup {
         let diverged = divergence.or_else(|| end_divergence(&steps, self.expected.as_ref()?, &end));
         let outcome = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
         let mut end = outcome.clone();
+        let unmasked_steps = steps.clone();
         tape.mask_tokens(&mut steps, &mut end);
         let rejected_setting = match report.result {
             Err(CallFailure::Plugin(PluginError::Fault { setting, .. })) => setting,
@@ -298,12 +310,14 @@ impl TestCallSetup {
             rejected_setting,
             timeout_message: None,
             trace: CallTrace { header, steps, end },
+            unmasked_steps,
             took: report.took,
             cost: report.cost,
             diverged,
             leaks_secret,
             denial_hint: report.denial_hint,
             calls: report.trace,
+            backtrace: report.backtrace,
         }
     }
 }
@@ -377,7 +391,10 @@ fn select_input(call: &FilterCall) -> TraceInput {
 }
 
 /// Builds the call described by a trace. Its access scope is irrelevant because results come from the tape.
-fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
+///
+/// # Errors
+/// Returns [`TestCallError`] if a field of the header is invalid.
+pub fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
     let recorded = Duration::from_millis(trace.header.deadline_ms.into());
     // Replayed results take no time, but this machine may be slower. A call that hit its deadline must hit it
     // again.

@@ -23,6 +23,7 @@ mod namespaces;
 mod naming;
 mod output;
 mod packaging;
+mod plugin_watch;
 mod probe_run;
 mod relaxed_names;
 mod reminders;

@@ -2,6 +2,7 @@
 //!
 //! Every setting was benchmarked. `host/wasm/README.md` gives the rationale and lists the numbered pitfalls.
 
+use super::backtrace::MAX_FRAMES;
 use super::pool_size::{self, COMPACT_GUARD_BYTES, MIN_POOL, PoolSize, ProcessLimits};
 use crate::HostError;
 use crate::policy::manifest::MAX_MEMORY_BYTES;
@@ -58,6 +59,7 @@ fn config(PoolSize { slots, is_compact }: PoolSize) -> Config {
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool(slots)))
         .epoch_interruption(true)
         .memory_init_cow(true)
+        .wasm_backtrace_max_frames(MAX_FRAMES)
         .max_wasm_stack(WASM_STACK_BYTES)
         .async_stack_size(FIBER_STACK_BYTES);
     if is_compact {

@@ -5,6 +5,7 @@
 //! descriptor is known in advance is compiled and linked at its first call instead.
 
 use crate::input::sealed_secrets::SealedSecrets;
+use crate::runtime::backtrace::without_oversized_names;
 use crate::runtime::call::{self, CallFailure, CallRequest, DescribeCall};
 use crate::runtime::code_cache::CodeCache;
 use crate::runtime::descriptor;
@@ -80,7 +81,7 @@ fn load_or_compile(
     if let Some(component) = cached() {
         return Ok(component);
     }
-    let component = Component::from_binary(&shared.engine, wasm)?;
+    let component = Component::from_binary(&shared.engine, &without_oversized_names(wasm))?;
     if let Some(Err(error)) = cache.map(|cache| cache.store(&shared.engine, digest, &component)) {
         tracing::warn!(%error, "failed to cache compiled code");
     }

@@ -1,5 +1,6 @@
 //! Compiles, loads and calls plugins, and quarantines those that keep failing.
 
+pub(crate) mod backtrace;
 pub(crate) mod call;
 pub(crate) mod circuit_breaker;
 pub(crate) mod client_certificates;

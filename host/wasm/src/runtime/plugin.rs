@@ -7,6 +7,7 @@ use crate::net::egress::{EgressPolicy, HostGrants};
 use crate::policy::call_scope::{CallScope, EgressContext};
 use crate::policy::manifest::{InstanceMode, ManifestLimits, PluginManifest};
 use crate::policy::operator_limits::{CappedLimits, PluginLimitCaps, apply_caps};
+use crate::runtime::backtrace::{BacktraceLog, StackFrame};
 use crate::runtime::circuit_breaker::{CallOutcome, CircuitBreakers, PluginCaller, QuarantineScope};
 use crate::runtime::client_certificates::ClientCertificates;
 use crate::runtime::code::LazyCode;
@@ -61,6 +62,8 @@ pub(crate) struct HostShared {
     pub(crate) limit_caps: BTreeMap<String, PluginLimitCaps>,
     /// DNS server for resolving granted hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub(crate) name_server: Option<SocketAddr>,
+    /// The backtrace of the latest aborted call that had no tape.
+    pub(crate) last_backtrace: Mutex<Vec<StackFrame>>,
 }
 
 /// Pool slots for idle instances across all plugins: those not reserved for in-flight calls. One plugin's
@@ -95,6 +98,7 @@ pub(crate) struct LoadedPlugin {
     pub(crate) inspection: crate::ComponentInfo,
     pub(crate) shared: Arc<HostShared>,
     pub(crate) meter: PluginMeter,
+    pub(super) backtrace_log: BacktraceLog,
     pub(crate) permits: Semaphore,
     pub(crate) compute_queue: Arc<ComputeQueue>,
     pub(crate) certificates: ClientCertificates,
@@ -163,6 +167,7 @@ impl LoadedPlugin {
             certificates: ClientCertificates::default(),
             shared,
             meter: PluginMeter::default(),
+            backtrace_log: BacktraceLog::default(),
             permits,
             egress: Arc::new(egress),
             sealed: SealedSecrets::default(),

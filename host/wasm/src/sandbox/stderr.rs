@@ -20,6 +20,12 @@ const MAX_CAPTURED_BYTES: usize = 4096;
 /// it.
 const EXCERPT_BYTES: usize = 200;
 
+/// Removes the advice that Rust prints with a panic. It has no effect in WebAssembly.
+pub(crate) fn without_backtrace_advice(text: &str) -> String {
+    const ADVICE: &str = "note: run with `RUST_BACKTRACE=1` environment variable to display a backtrace";
+    text.split_once(ADVICE).map_or_else(|| text.to_owned(), |(start, end)| [start.trim_end(), end].concat())
+}
+
 /// Buffer shared by the streams of one instance.
 #[derive(Clone, Default)]
 pub(crate) struct StderrCapture(Arc<Mutex<Vec<u8>>>);
@@ -36,7 +42,7 @@ impl StderrCapture {
 
     /// Returns the output on one line, shortened if long.
     pub(crate) fn summary(&self) -> String {
-        let text = crate::sanitize::one_line(&self.contents(), MAX_CAPTURED_BYTES);
+        let text = crate::sanitize::one_line(&without_backtrace_advice(&self.contents()), MAX_CAPTURED_BYTES);
         if text.len() <= 2 * EXCERPT_BYTES {
             return text;
         }

@@ -73,7 +73,8 @@ async fn timeout_is_replayed_at_the_same_step() {
 #[tokio::test]
 async fn failure_is_reproduced_on_replay() {
     let assert_error = |report: &TestCallReport, code: &str| {
-        assert!(matches!(&report.trace.end, TraceEnd::Error { code: c, .. } if c == code))
+        assert!(matches!(&report.trace.end, TraceEnd::Error { code: c, .. } if c == code));
+        assert_eq!(report.backtrace.is_empty(), code == "plugin.fault.internal", "{code}");
     };
     assert_error(&assert_replays("panics", async |_| closed().await, "").await, "plugin.trap");
     assert_error(
@@ -82,6 +83,16 @@ async fn failure_is_reproduced_on_replay() {
     );
     assert_error(&assert_replays("endless_loop", async |_| closed().await, "").await, "plugin.cpu");
     assert_error(&assert_replays("memory_bomb", async |_| closed().await, "").await, "plugin.trap");
+}
+
+#[tokio::test]
+async fn panic_has_no_backtrace_advice_and_an_older_trace_with_it_replays() {
+    let fixture = HostFixture::new().await;
+    let mut report = record(&fixture, "panics", fixture.silent, "").await;
+    let TraceEnd::Error { message, .. } = &mut report.trace.end else { panic!("no trap") };
+    assert!(!message.contains("RUST_BACKTRACE"), "{message}");
+    message.push_str(" note: run with `RUST_BACKTRACE=1` environment variable to display a backtrace");
+    assert_eq!(replay(&fixture, &report).await.diverged, None);
 }
 
 #[tokio::test]

@@ -6,11 +6,13 @@ use crate::bindings::since_v0_1_7::types;
 use crate::error::FaultKind;
 use crate::own_trouble::OwnTrouble;
 use crate::policy::denial::AccessDenial;
+use crate::runtime::backtrace::{self, StackFrame};
 use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};
 use crate::sandbox::resource_limiter::OutOfHostMemory;
 use crate::{PluginError, sanitize};
 use std::time::Duration;
 use wasmtime::PoolConcurrencyLimitError;
+use wasmtime_wasi::I32Exit;
 
 pub(super) fn overloaded(plugin: &LoadedPlugin, text: &str) -> PluginError {
     PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned(), is_own_limit: false }
@@ -61,7 +63,7 @@ pub(super) fn late_response_error(plugin: &LoadedPlugin) -> PluginError {
 }
 
 /// Classifies a failure to instantiate the guest.
-pub(super) fn instantiation_error(plugin: &LoadedPlugin, error: wasmtime::Error) -> PluginError {
+pub(super) fn instantiation_error(plugin: &LoadedPlugin, error: &wasmtime::Error) -> PluginError {
     if error.is::<PoolConcurrencyLimitError>() {
         return overloaded(plugin, "the instance pool is exhausted");
     }
@@ -73,7 +75,7 @@ pub(super) fn instantiation_error(plugin: &LoadedPlugin, error: wasmtime::Error)
 }
 
 /// Classifies a call aborted by the guest or by a host function.
-pub(super) fn trap_error(plugin: &LoadedPlugin, error: wasmtime::Error, stderr: String) -> PluginError {
+pub(super) fn trap_error(plugin: &LoadedPlugin, error: &wasmtime::Error, stderr: String) -> PluginError {
     let name = plugin.name.to_string();
     if error.is::<OutOfCpu>() {
         return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
@@ -87,6 +89,28 @@ pub(super) fn trap_error(plugin: &LoadedPlugin, error: wasmtime::Error, stderr: 
     }
     let text = if stderr.is_empty() { cause } else { format!("{cause}; {stderr}") };
     PluginError::Trap { plugin: name, text: sanitize::one_line(&text, 512) }
+}
+
+/// Returns and logs the backtrace of a call that `cause` aborted, if the plugin is at fault.
+pub(super) fn report_backtrace(
+    plugin: &LoadedPlugin,
+    cause: &wasmtime::Error,
+    failure: &CallFailure,
+    has_tape: bool,
+) -> Vec<StackFrame> {
+    let error = match failure {
+        CallFailure::Plugin(error) if !matches!(error, PluginError::Overloaded { .. }) => error,
+        _ => return Vec::new(),
+    };
+    let frames = backtrace::frames(cause);
+    // A tape also aborts a guest that merely diverges from it.
+    if !has_tape || cause.is::<wasmtime::Trap>() || cause.is::<OutOfCpu>() || cause.is::<I32Exit>() {
+        plugin.backtrace_log.write(&plugin.name, &plugin.descriptor.version, error, &frames);
+    }
+    if !has_tape {
+        plugin.shared.last_backtrace.lock().clone_from(&frames);
+    }
+    frames
 }
 
 pub(super) fn guest_error(plugin: &LoadedPlugin, error: GuestError) -> PluginError {

@@ -12,7 +12,7 @@ pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, Gue
 use super::circuit_breaker::CallOutcome;
 use super::plugin::{GuestInstance, LoadedPlugin, OutOfCpu};
 use crate::PluginError;
-use crate::call_clock::{self, MAX_DELAY, timeout_at};
+use crate::call_clock::{self, MAX_DELAY, thread_cpu_time, timeout_at};
 use crate::imports::{dial, probe_prefix};
 use crate::net::route::TargetRoute;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
@@ -21,7 +21,7 @@ use crate::sandbox::wasi::{DialledPeers, SocketPolicy};
 use crate::trace::RecordedTimeout;
 use faults::{
     attribute_to_denial, attribute_to_shortage, guest_error, instantiation_error, late_response_error,
-    overloaded, starved, trap_error,
+    overloaded, report_backtrace, starved, trap_error,
 };
 use muster_core::plugin::PluginKind;
 use std::future::poll_fn;
@@ -222,11 +222,12 @@ async fn call_with_limits<E: GuestExport>(
     let now = Instant::now();
     let took = (call_clock::guest_now() - started).max(busy);
     let Some(mut guest) = guest else {
-        let failure = match call_result {
-            Ok(Err(error)) => CallFailure::Plugin(instantiation_error(plugin, error)),
-            Ok(Ok(_)) | Err(_) => starved(plugin),
+        let Ok(Err(error)) = call_result else {
+            return CallReport::without_guest(Err(starved(plugin)), took);
         };
-        return CallReport::without_guest(Err(failure), took);
+        let failure = CallFailure::Plugin(instantiation_error(plugin, &error));
+        let backtrace = report_backtrace(plugin, &error, &failure, tape.is_some());
+        return CallReport { backtrace, ..CallReport::without_guest(Err(failure), took) };
     };
     let missed_deadline =
         || CallFailure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline });
@@ -237,12 +238,22 @@ async fn call_with_limits<E: GuestExport>(
         || if on_endpoint { CallFailure::EndpointTimedOut } else { CallFailure::IoTimedOut };
     let stderr = |guest: &GuestInstance| guest.store.data().stderr.summary();
     let replay_mismatch = matches!(&call_result, Ok(Err(error)) if error.is::<PrefixMismatch>());
+    let mut backtrace = Vec::new();
     let result = match call_result {
         Ok(Ok(Ok(output))) => Ok(output),
         Ok(Ok(Err(trouble))) => Err(CallFailure::Plugin(guest_error(plugin, trouble))),
         Ok(Err(error)) if error.is::<RecordedTimeout>() => Err(timeout_failure()),
-        Ok(Err(error)) if error.is::<OutOfCpu>() && deadline_limits_cpu => Err(missed_deadline()),
-        Ok(Err(error)) => Err(CallFailure::Plugin(trap_error(plugin, error, stderr(&guest)))),
+        Ok(Err(error)) => {
+            let failure = if error.is::<OutOfCpu>() && deadline_limits_cpu {
+                missed_deadline()
+            } else {
+                CallFailure::Plugin(trap_error(plugin, &error, stderr(&guest)))
+            };
+            if !replay_mismatch {
+                backtrace = report_backtrace(plugin, &error, &failure, tape.is_some());
+            }
+            Err(failure)
+        }
         Err(_) if waiting => Err(timeout_failure()),
         Err(_) if target_was_slow => Err(CallFailure::Plugin(late_response_error(plugin))),
         Err(_) if was_starved(plugin, &guest.store.data().call, deadline_ticks) => Err(starved(plugin)),
@@ -288,6 +299,7 @@ async fn call_with_limits<E: GuestExport>(
         saved_state,
         replay_mismatch,
         notes,
+        backtrace,
     }
 }
 
@@ -299,12 +311,13 @@ fn was_starved(plugin: &LoadedPlugin, call: &CallState, deadline_ticks: u32) -> 
         && call.used_ticks < deadline_ticks / 2
 }
 
-/// Measures the time spent polling `running`.
+/// Measures the CPU time spent polling `running`. Real time would include the time for which the thread was
+/// preempted.
 async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Duration) -> F::Output {
     poll_fn(|context| {
-        let started = Instant::now();
+        let started = thread_cpu_time();
         let polled = running.as_mut().poll(context);
-        *busy += started.elapsed();
+        *busy += thread_cpu_time().saturating_sub(started);
         polled
     })
     .await

@@ -1,6 +1,7 @@
 //! The result of a call and the resources that it used.
 
 use crate::policy::call_scope::CallScope;
+use crate::runtime::backtrace::StackFrame;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::probe_notes::ProbeNotes;
 use crate::sandbox::probe_replay::ReplayCacheUpdate;
@@ -20,7 +21,7 @@ pub(crate) enum CallFailure {
 /// Resources used by a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CallCost {
-    /// Time spent executing the guest, including instantiation.
+    /// CPU time spent executing the guest, including instantiation.
     pub cpu_time: Duration,
     /// Linear memory of the instance at the end of the call, in bytes.
     pub memory: u64,
@@ -50,6 +51,8 @@ pub(crate) struct CallReport<A> {
     /// The call deviated from the cached prefix and must be retried.
     pub(crate) replay_mismatch: bool,
     pub(crate) notes: ProbeNotes,
+    /// Empty unless the guest was aborted.
+    pub(crate) backtrace: Vec<StackFrame>,
 }
 
 impl<A> CallReport<A> {
@@ -67,6 +70,7 @@ impl<A> CallReport<A> {
             saved_state: None,
             replay_mismatch: false,
             notes: ProbeNotes::default(),
+            backtrace: Vec::new(),
         }
     }
 
