@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers may panic")]
 
+use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::node::binary;
+use muster_tests::target::HttpTarget;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -15,6 +17,7 @@ fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<St
     let name = if guest == "well_behaved" { "good" } else { "guest" };
     let grants = match kind {
         "health-check" if guest == "dials_elsewhere" => "wasi-sockets = true",
+        "health-check" if guest == "watches_counter" => "dial = true\nports = \"ports\"",
         "health-check" => "dial = true",
         "event-hook" => "fetch = [\"url\"]",
         "member-lookup" => "fetch = [\"url\"]\nfiles = [\"list\"]",
@@ -90,6 +93,47 @@ fn each_rule_detects_a_violating_plugin() {
         &[("many-instances", "plugin.wrong-answer")],
     );
     assert_violates("huge_cookie", "member-lookup", "{}", &[("without-sources", "plugin.output-too-large")]);
+}
+
+#[test]
+fn each_rule_on_faults_covers_the_later_steps_of_a_recorded_probe() {
+    let dir = tempfile::tempdir().unwrap();
+    let manifest =
+        "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[grants]\ndial = true\nports = \"ports\"\n";
+    std::fs::write(dir.path().join("guest.toml"), manifest).unwrap();
+    let greeter = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    let monitor = HttpTarget::open(200);
+    monitor.set_body("7");
+    let plugin = |variant: &str, arguments: &str| {
+        let component = muster_test_guests::component(&format!("asks_two_ports:{variant}"));
+        std::fs::write(dir.path().join("guest.wasm"), component).unwrap();
+        let line = format!(r#"plugin {arguments} guest.wasm --settings {{"ports":"{}"}}"#, monitor.port);
+        let output = Command::new(binary()).args(line.split(' ')).current_dir(&dir).output().unwrap();
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    let target = format!("--target 127.0.0.1:{} --deadline 30s", greeter.port);
+    let step = format!("step 3 (GET /varz on port {})", monitor.port);
+    let check = "check --trace good.trace";
+    for (variant, arguments, expected_code, expected) in [
+        ("honest", &*format!("record --out good.trace {target}"), 0, "passed"),
+        ("honest", check, 0, "ok      broken-steps"),
+        ("unwraps", "check", 0, "skipped broken-steps"),
+        ("unwraps", check, 1, &*format!("status 500 at {step} (and 1 more): guest: trapped")),
+        ("unwraps", &*format!("run --faults {target}"), 0, "status 500        inconclusive  plugin.trap"),
+        ("any-status", check, 0, &*format!("at {step}, it passes despite: status 500\n")),
+        ("optional-port", check, 0, &*format!("at {step}, it passes despite: closed port")),
+    ] {
+        let (code, output) = plugin(variant, arguments);
+        assert!(code == Some(expected_code) && output.contains(expected), "{variant}, {arguments}: {output}");
+    }
+}
+
+#[test]
+fn a_listed_port_leads_to_the_mock_and_not_to_a_real_server() {
+    let real = LineTarget::open(LineScript::Greet(b"7".to_vec()));
+    let settings = format!(r#"{{"what":"{0}","ports":"{0}"}}"#, real.port);
+    let (checks, _) = check("watches_counter", "health-check", &settings);
+    assert_eq!((&checks["closed-port"], &checks["noise"]), (&None, &None));
 }
 
 #[test]

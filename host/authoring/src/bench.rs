@@ -133,7 +133,10 @@ fn build_call(
         PluginKind::ConfigValidator => return Err(validator_unsupported()),
         PluginKind::HealthCheck => {
             let instance = synthetic_target(&target.ip().to_string(), target.port());
-            LiveCall::Check(CheckCall::new(instance, target, settings, deadline))
+            LiveCall::Check(CheckCall {
+                is_mock: true,
+                ..CheckCall::new(instance, target, settings, deadline)
+            })
         }
         PluginKind::MemberLookup => LiveCall::Find(LookupCall::new(this_node(), settings, deadline)),
         PluginKind::EventHook => {

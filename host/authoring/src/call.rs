@@ -151,7 +151,7 @@ impl LoadedPlugin {
         TestCallReport { backtrace: backtrace::resolve(&self.component, &report.backtrace), ..report }
     }
 
-    /// Records a call. Only a script keeps its summaries: the author of a plugin needs the steps of the trace.
+    /// Records a call. Only a script keeps its summaries: the author of a plugin needs the trace.
     pub(super) async fn record_for_author(&self, call: LiveCall) -> Result<TestCallReport, Failure> {
         let mut report = self.record(call).await?;
         if !self.is_script() {

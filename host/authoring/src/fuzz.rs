@@ -10,12 +10,13 @@
 //! counted.
 
 use super::Failure;
-use super::call::LoadedPlugin;
-use super::run::read;
+use super::call::{LoadedPlugin, passed};
+use super::causes;
+use super::run::read_passing;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
-use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};
+use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceStep};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
@@ -69,15 +70,6 @@ impl TargetFailure {
             Self::Noise => TargetFault::Noise,
         }
     }
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Refuses => "refuses",
-            Self::TimesOut => "times-out",
-            Self::Closes => "closes",
-            Self::Noise => "noise",
-        }
-    }
 }
 
 /// How a replayed trace differs from the recorded one.
@@ -91,7 +83,7 @@ impl fmt::Display for FuzzCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unmodified => f.write_str("the unmodified trace"),
-            Self::Failure(failure) => write!(f, "target {}", failure.name()),
+            Self::Failure(failure) => write!(f, "target {}", failure.fault().code()),
             Self::Random { nth, mutation } => write!(f, "run {nth}: {mutation}"),
         }
     }
@@ -105,19 +97,7 @@ struct Violation {
 }
 
 pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
-    let trace = read(&fuzz.trace)?;
-    let passed = |end: &TraceEnd| {
-        matches!(
-            end,
-            TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning"
-        )
-    };
-    if !matches!(trace.header.input, TraceInput::Check(_)) || !passed(&trace.end) {
-        return Err(Failure::usage(format!(
-            "{}: must be a trace of a health check that passed",
-            fuzz.trace.display()
-        )));
-    }
+    let trace = read_passing(&fuzz.trace)?;
     let mut rng = StdRng::seed_from_u64(fuzz.seed);
     let mut cases: Vec<(FuzzCase, bool, CallTrace)> = Vec::new();
     for failure in TargetFailure::ALL {
@@ -128,7 +108,7 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
         let (mutation, trace) = mutate(&trace, &mut rng);
         cases.push((FuzzCase::Random { nth, mutation }, true, trace));
     }
-    let (outcomes, violations) = runtime()?.block_on(run_cases(fuzz, trace, cases, passed))?;
+    let (outcomes, violations) = runtime()?.block_on(run_cases(fuzz, trace, cases))?;
     if let (Some(file), Some(first)) = (&fuzz.keep, violations.first()) {
         let text = first.trace.to_text();
         std::fs::write(file, text)
@@ -144,7 +124,6 @@ async fn run_cases(
     fuzz: &FuzzArgs,
     original: CallTrace,
     cases: Vec<(FuzzCase, bool, CallTrace)>,
-    passed: impl Fn(&TraceEnd) -> bool,
 ) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
     let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
     let mut outcomes = OutcomeCounts::new();
@@ -289,30 +268,17 @@ fn with_bytes(output: &Value, bytes: &[u8]) -> Value {
 fn as_text(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> String {
     let seed = fuzz.seed;
     let mut lines: Vec<String> = outcomes.iter().map(|(end, count)| format!("{count:>8}  {end}")).collect();
-    lines.extend(group_violations(violations).iter().take(20).map(|(first, count)| {
-        let more = if *count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
-        format!("BROKEN    {}{more}: {}", first.case, first.reason)
-    }));
+    let is_run = |violation: &&Violation| matches!(violation.case, FuzzCase::Random { .. });
+    let (runs, others): (Vec<_>, Vec<_>) = violations.iter().partition(is_run);
+    let runs = causes::group(runs, |violation| violation.reason.as_str());
+    for (first, more) in others.into_iter().map(|violation| (violation, 0)).chain(runs).take(20) {
+        lines.push(format!("BROKEN    {}{}: {}", first.case, causes::and_more(more), first.reason));
+    }
     lines.push(match violations.len() {
         0 => format!("no faults, and no dead target passed (seed {seed})"),
         count => advice(fuzz, violations).unwrap_or_else(|| format!("{count} broken (seed {seed})")),
     });
     lines.join("\n")
-}
-
-/// Groups runs by reason, since one bug shows up in hundreds of them. Returns the first of each group and its
-/// size.
-fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
-    let is_run = |violation: &Violation| matches!(violation.case, FuzzCase::Random { .. });
-    let mut groups: Vec<(&Violation, usize)> = Vec::new();
-    for violation in violations {
-        let same = |first: &Violation| is_run(first) && is_run(violation) && first.reason == violation.reason;
-        match groups.iter_mut().find(|(first, _)| same(first)) {
-            Some((_, count)) => *count += 1,
-            None => groups.push((violation, 1)),
-        }
-    }
-    groups
 }
 
 fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> Value {

@@ -48,6 +48,10 @@ test('the editor highlights a script, and shows its results under faults', async
       /Status 500.*Only a warning.*status 500/,
       /Empty body.*Detected.*line 4: the response is not JSON/,
       /Cut-off response.*Detected/,
+      /Hang-up.*Detected/,
+      /Random bytes.*Detected/,
+      /No route.*Detected/,
+      /Connect timeout.*Detected/,
     ],
     SLOW,
   );

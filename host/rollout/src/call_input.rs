@@ -121,6 +121,7 @@ fn aim_at_closed_port(call: &mut CheckCall) -> Option<TcpSocket> {
     let socket = TcpSocket::new_v4().ok()?;
     socket.bind((Ipv4Addr::LOCALHOST, 0).into()).ok()?;
     call.address = socket.local_addr().ok()?;
+    call.is_mock = true;
     Arc::make_mut(&mut call.target).port = call.address.port();
     Some(socket)
 }

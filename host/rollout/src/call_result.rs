@@ -6,8 +6,8 @@ use muster_core::plugin::{FoundMember, Outcome, PluginKind, Selection, Target, V
 use muster_core::rollout::{CallEffect, Difference, VerdictSummary, fingerprint, published_facts};
 use muster_core::{Instance, ServiceKey, facts, roles};
 use muster_wasm::{
-    Delivery, FilterCall, FilterSubscriber, PluginError, PluginVersion, SimulatedDelivery, SubscriberReads,
-    TargetFault,
+    Delivery, FaultCase, FilterCall, FilterSubscriber, PluginError, PluginVersion, SimulatedDelivery,
+    SubscriberReads,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) enum Origin {
     /// A real call that it made earlier.
     Recorded,
     /// A target that fails.
-    Fault(TargetFault),
+    Fault(FaultCase),
     /// Any other made-up target: its code in the API, and a phrase that completes "a target that".
     Target(&'static str, &'static str),
     /// A made-up input of another kind of plugin, with a clause that describes it.
@@ -233,8 +233,6 @@ impl Subject {
     fn difference(&self, origin: &Origin, [active, candidate]: [VerdictSummary; 2]) -> Difference {
         let (kind, change) = match (self, origin.target()) {
             (_, Some((fault, description))) => {
-                let fault = fault.to_owned();
-                let description = description.to_owned();
                 return Difference::Simulated { fault, description, active, candidate };
             }
             (Self::Target(target), _) => return Difference::health(target, true, [active, candidate]),
@@ -254,10 +252,10 @@ impl Origin {
     }
 
     /// Returns the code and the description of a made-up target.
-    const fn target(&self) -> Option<(&'static str, &'static str)> {
+    fn target(&self) -> Option<(String, String)> {
         match self {
             Self::Fault(fault) => Some((fault.code(), fault.description())),
-            Self::Target(code, description) => Some((*code, *description)),
+            Self::Target(code, description) => Some(((*code).to_owned(), (*description).to_owned())),
             _ => None,
         }
     }

@@ -107,12 +107,12 @@ pub(crate) fn failing_targets(
         cluster: DEFAULT_CLUSTER.into(),
         metadata: Vec::new(),
     });
-    let case = |fault| {
+    let case = |fault: TargetFault| {
         let responses = is_replayable.then(|| Recording::simulated(fault));
         let input = CallInput::Check { target: target.clone(), facts: Arc::default(), responses };
-        Case { origin: Origin::Fault(fault), settings: settings.clone(), input }
+        Case { origin: Origin::Fault(fault.into()), settings: settings.clone(), input }
     };
-    TargetFault::COMPARED
+    TargetFault::ALL
         .into_iter()
         .filter(|fault| is_replayable || *fault == TargetFault::Refuses)
         .map(case)
@@ -225,12 +225,11 @@ fn vary_probe(
         all.push(moved("ipv6", "has an IPv6 address", "::1", target.port));
         all.push(moved("host-name", "has a host name", "localhost", target.port));
         let split = responses.split().map(|split| (Origin::Target("splits", "responds in two parts"), split));
-        let faulty =
-            TargetFault::COMPARED.map(|fault| Some((Origin::Fault(fault), responses.with_fault(fault)?)));
+        let faulty = responses.with_faults().into_iter().map(|(case, broken)| (Origin::Fault(case), broken));
         let stalled = responses
             .stalled()
             .map(|same| (Origin::Target("stalls", "repeats its response for an hour"), same));
-        let changed = faulty.into_iter().chain([split, stalled]).flatten();
+        let changed = faulty.chain(split).chain(stalled);
         all.extend(changed.map(|(origin, responses)| (origin, target.clone(), responses)));
     }
     all

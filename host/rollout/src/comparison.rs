@@ -7,7 +7,7 @@ use crate::cases::{self, Case};
 use muster_core::plugin::{Outcome, PluginKind};
 use muster_core::rollout::{Comparison, Difference, MAX_DIFFERENCES, merge_differences};
 use muster_settings::plugin_secrets::SecretStore;
-use muster_wasm::{FaultKind, PluginError, PluginVersion};
+use muster_wasm::{FaultKind, PluginError, PluginVersion, TargetFault};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +85,7 @@ impl Comparer<'_> {
                     queue.extend(case.variations(&expected));
                 }
             }
-            if is_same && agreed.len() < REPEATED_CALLS as usize {
+            if is_same && is_repeatable(&case, &expected) && agreed.len() < REPEATED_CALLS as usize {
                 agreed.push_back((case, expected));
             }
         }
@@ -145,12 +145,19 @@ impl Comparer<'_> {
     }
 }
 
+/// Returns whether a case suits a shared instance. A timeout would end that instance, and the cases of single
+/// steps are so many that they would displace the others.
+fn is_repeatable(case: &Case, expected: &CallResult) -> bool {
+    let Origin::Fault(broken) = &case.origin else { return true };
+    broken.step.is_none() && broken.fault != TargetFault::Silent && expected.summary.code != "timed-out"
+}
+
 /// Rejects the first version of a health check if it crashes on a failing target, or passes one that
 /// it cannot reach.
 pub(crate) async fn test_first_check(version: &PluginVersion, secrets: &SecretStore) -> Result<(), String> {
     for case in cases::failing_targets(version, None, cases::is_replayable(version)) {
         let subject = case.input.subject().describe(&case.origin);
-        let is_unreachable = matches!(case.origin, Origin::Fault(fault) if !fault.requires_read());
+        let is_unreachable = matches!(&case.origin, Origin::Fault(broken) if !broken.fault.requires_read());
         match call(version, &case, secrets, 0).await {
             Some(Err(reason)) => return Err(format!("it fails for {subject}: {reason}")),
             Some(Ok(result)) if is_unreachable && result.summary.outcome <= Outcome::Warning => {

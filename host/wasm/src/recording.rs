@@ -11,19 +11,20 @@ use crate::kinds::simulated_receiver::SimulatedReceiver;
 use crate::kinds::{health_check, member_lookup, push_filter};
 use crate::runtime::call::CallFailure;
 use crate::trace::json::{TraceBytes, TraceValue};
-use crate::trace::{TargetFault, TraceStep, TraceTape};
+use crate::trace::{FaultCase, SimulatedTarget, TargetFault, TraceStep, TraceTape};
 use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{LookupResponse, PluginKind, Selection, Settings, Verdict};
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of earlier probes of a target that has stalled, and the time between them.
 const STALLED_PROBES: u32 = 12;
 const STALLED_INTERVAL: Duration = Duration::from_secs(300);
+/// The time that a call appears to have with a simulated target.
+const SIMULATED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of a call, and the responses that it got.
 /// `None` if a recording does not answer the version's requests, or an endpoint timed out.
@@ -32,7 +33,8 @@ pub type RecordedCall<T> = Option<(Result<T, PluginError>, Recording)>;
 /// The responses of a target or a source during one call.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Recording {
-    steps: Vec<TraceStep>,
+    /// Shared by the recording's fault cases, which may be a hundred.
+    steps: Arc<Vec<TraceStep>>,
     /// Whether the call had a secret, so that nothing that it sent is kept.
     withheld: bool,
     /// Whether the responses are valid only for the same requests.
@@ -48,13 +50,15 @@ pub struct Recording {
     earlier_probes: u32,
     #[serde(skip)]
     is_shareable: bool,
+    /// The fault that replaces some or all of the responses.
+    #[serde(skip)]
+    fault: Option<Box<FaultCase>>,
 }
 
 impl Recording {
     /// Simulates a target that has `fault` from the start.
     pub fn simulated(fault: TargetFault) -> Self {
-        let mut rng = StdRng::seed_from_u64(1);
-        Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), ..Self::default() }
+        Self { fault: Some(Box::new(fault.into())), ..Self::default() }
     }
 
     /// Returns [`crate::CheckRun::is_shareable`] for the probe that was just recorded.
@@ -73,7 +77,7 @@ impl Recording {
     /// That suits a failure, which is one whatever is asked.
     #[must_use]
     pub fn into_lenient(mut self) -> Self {
-        self.steps.retain(|step| match step.call.as_str() {
+        Arc::make_mut(&mut self.steps).retain(|step| match step.call.as_str() {
             "dial.write" => step.output.as_ref().is_none_or(|output| output.get("ok").is_none()),
             call => !["wasi.", "host.", "ports."].iter().any(|prefix| call.starts_with(prefix)),
         });
@@ -82,7 +86,7 @@ impl Recording {
 
     /// Returns the host calls.
     pub fn into_steps(self) -> Vec<TraceStep> {
-        self.steps
+        Arc::unwrap_or_clone(self.steps)
     }
 
     /// Returns a target that repeats these responses for an hour, or `None` if the check keeps no state. Each
@@ -92,19 +96,29 @@ impl Recording {
         Some(Self { state: None, earlier_probes: STALLED_PROBES, ..self.clone().into_lenient() })
     }
 
-    /// Returns this recording with `fault` injected, or `None` if that changes nothing.
-    pub fn with_fault(&self, fault: TargetFault) -> Option<Self> {
-        let mut faulty = self.clone();
-        let mut rng = StdRng::seed_from_u64(1);
-        fault.inject(&mut faulty.steps, |bytes| rng.fill_bytes(bytes));
-        fault.affects(&faulty.steps).then(|| faulty.into_lenient())
+    /// Returns this recording with each fault: of the whole target, and of each step in turn.
+    pub fn with_faults(&self) -> Vec<(FaultCase, Self)> {
+        let broken = |case: FaultCase| (case.clone(), Self { fault: Some(Box::new(case)), ..self.clone() });
+        FaultCase::all(&self.steps).into_iter().map(broken).collect()
+    }
+
+    fn tape(&self, round: u32) -> TraceTape {
+        let tape = match &self.fault {
+            Some(case) => {
+                let target = SimulatedTarget::new(case, &self.steps, SIMULATED_TIMEOUT);
+                TraceTape::of_target(target.break_unknown_endpoints(), &self.steps, round.into())
+            }
+            None if self.exact => TraceTape::replay(self.steps.to_vec(), self.withheld, 0),
+            None => TraceTape::lenient(self.steps.to_vec(), self.withheld, round.into()),
+        };
+        tape.with_date(self.date)
     }
 
     /// Returns this recording with an empty response of `status` to every HTTP request, or `None` if
     /// it has none.
     pub fn with_status(&self, status: u16) -> Option<Self> {
         let mut changed = self.clone().into_lenient();
-        let requests = changed.steps.iter_mut().filter(|step| step.call == "fetch.send");
+        let requests = Arc::make_mut(&mut changed.steps).iter_mut().filter(|step| step.call == "fetch.send");
         requests.for_each(|step| step.output = Some(SimulatedReceiver::Responds(status).response()));
         changed.steps.iter().any(|step| step.call == "fetch.send").then_some(changed)
     }
@@ -118,7 +132,7 @@ impl Recording {
             Some(parts.map(|part| TraceStep { output: Some(json!({"ok": part})), ..step.clone() }).collect())
         };
         let steps = self.steps.iter().flat_map(|step| split(step).unwrap_or_else(|| vec![step.clone()]));
-        Some(Self { steps: steps.collect(), state: self.state.clone(), ..*self })
+        Some(Self { steps: Arc::new(steps.collect()), ..self.clone() })
             .filter(|split| split.steps.len() > self.steps.len())
     }
 
@@ -138,7 +152,7 @@ impl Recording {
             }
         }
         let mut altered = self.clone().into_lenient();
-        altered.steps.iter_mut().filter_map(|step| step.output.as_mut()).for_each(alter);
+        Arc::make_mut(&mut altered.steps).iter_mut().filter_map(|step| step.output.as_mut()).for_each(alter);
         altered
     }
 }
@@ -243,20 +257,21 @@ impl PluginVersion {
         let secrets: Vec<String> =
             descriptor.secrets().filter_map(|key| settings.get(key)).cloned().collect();
         let withheld = secrets.iter().any(|secret| !secret.is_empty());
-        let tape = match responses.cloned() {
-            None => TraceTape::record(secrets, 0),
-            Some(Recording { steps, withheld, exact: true, .. }) => TraceTape::replay(steps, withheld, 0),
-            Some(Recording { steps, withheld, .. }) => TraceTape::lenient(steps, withheld, round.into()),
-        };
-        let tape = tape.with_date(responses.and_then(|responses| responses.date));
+        let tape = responses.map_or_else(|| TraceTape::record(secrets, 0), |responses| responses.tape(round));
         let result = self.host.run(&descriptor.name, run(tape.clone(), round > 0)).await.ok()?;
         let (steps, None) = tape.finish(false) else { return None };
+        if tape.simulation_notes().lacked_certificate {
+            return None;
+        }
         let result = match result {
             Ok(output) => Ok(output),
             Err(CallFailure::Plugin(error)) => Err(error),
             Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => return None,
         };
         let date = Some(nanos(wall_time()));
-        Some((result, Recording { steps, withheld, exact: true, date, ..Recording::default() }))
+        Some((
+            result,
+            Recording { steps: Arc::new(steps), withheld, exact: true, date, ..Recording::default() },
+        ))
     }
 }

@@ -35,7 +35,7 @@ fn faults_show_that_a_script_passes_an_error_page() {
     let settings = json!({"script": r#"!http_get("/").body.contains("DOWN")"#});
     let output = run_script(&settings, &["--faults", "--target", &format!("127.0.0.1:{}", target.port)]);
     let verdicts: Vec<_> = output["faults"].as_array().unwrap().iter().map(|row| &row["verdict"]).collect();
-    assert_eq!(verdicts, ["failed-now", "failed", "passed", "passed", "failed"], "{output}");
+    assert_eq!(verdicts[..5], ["failed-now", "failed", "passed", "passed", "failed"], "{output}");
     assert_eq!((&output["verdict"], target.requests().len()), (&json!("failed"), 1));
 }
 

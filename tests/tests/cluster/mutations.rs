@@ -120,12 +120,16 @@ fn register(node: &Node, instance: &str, mut metadata: Value) {
     .ok();
 }
 
-/// Starts a node whose plugin checks `targets` instances, and publishes their facts.
-fn check_site(first: &[u8], targets: u16, probation: &str) -> Site {
+fn fast_checks() -> Config {
     let timers =
         [("first-delay", "100ms"), ("first-spread", "100ms"), ("min-interval", "1s"), ("max-interval", "1s")];
     let config = timers.iter().fold(Config::new(), |config, (key, value)| config.text("health", key, value));
-    let site = Site::start(config.text("health", "timeout", "30s"), CHECK, first, probation);
+    config.text("health", "timeout", "30s")
+}
+
+/// Starts a node whose plugin checks `targets` instances, and publishes their facts.
+fn check_site(first: &[u8], targets: u16, probation: &str) -> Site {
+    let site = Site::start(fast_checks(), CHECK, first, probation);
     site.node
         .post(format!(
             "/nacos/v1/ns/service?serviceName=db&metadata={}",
@@ -188,6 +192,34 @@ fn check_that_no_longer_saves_its_state_is_stopped() {
     site.wait(&site.install(component("watches_counter")), &["active"]);
     let status = site.assert_stopped("watches_counter:forgets", "forgets", false, || ());
     assert_eq!(status["rollout"]["differences"][0]["fault"], "stalls", "{status:#}");
+}
+
+/// The target is always healthy, so only simulated faults can show the defects.
+#[test]
+fn wrong_handling_of_a_later_step_is_stopped_and_a_retry_is_not() {
+    let greeter = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    let monitor = HttpTarget::open(200);
+    monitor.set_body("7");
+    let manifest = CHECK.replace("dial", "ports = \"ports\"\ndial");
+    let site = Site::start(fast_checks(), &manifest, &component("asks_two_ports"), "1h");
+    site.node.post("/nacos/v1/ns/service?serviceName=db").ok();
+    let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
+    let checker = encode(&json!({"type": "guest", "ports": monitor.port.to_string()}).to_string());
+    site.node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={checker}")).ok();
+    register(&site.node, &target(greeter.port), json!({}));
+    eventually(TIMEOUT, || {
+        let status = site.status();
+        ensure(status["recorded"].to_string().contains("passed"), || status.to_string())
+    });
+    for (defect, fault) in [("any-status", "status-500@3"), ("optional-port", "refuses@3")] {
+        let status = site.assert_stopped(&format!("asks_two_ports:{defect}"), defect, false, || ());
+        assert_eq!(status["rollout"]["differences"][0]["fault"], fault, "{status:#}");
+    }
+    let status = site.assert_stopped("asks_two_ports:unwraps", "trap", false, || ());
+    assert!(status["failed"].to_string().contains("status 500 at step 3 (GET /varz on port"), "{status:#}");
+    let (state, status) =
+        site.wait(&site.install(component("asks_two_ports:retries")), &["active", "paused", "failed"]);
+    assert_eq!(state, "active", "{status:#}");
 }
 
 /// `ROLLOUTS=20` runs more.

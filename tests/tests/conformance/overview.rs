@@ -229,9 +229,32 @@ fn an_unsaved_check_runs_once_and_changes_nothing() {
     let faults = &document().data("POST", &route, &tested)["faults"];
     assert_eq!(
         column(faults, "/fault"),
-        json!(["closed-port", "silence", "status-500", "empty-body", "cut-off"])
+        json!([
+            "closed-port",
+            "silence",
+            "status-500",
+            "empty-body",
+            "cut-off",
+            "closes",
+            "noise",
+            "unreachable",
+            "times-out"
+        ])
     );
-    assert_eq!(column(faults, "/outcome"), json!(["failed-now", "failed", "failed-now", "passed", "failed"]));
+    assert_eq!(
+        column(faults, "/outcome"),
+        json!([
+            "failed-now",
+            "failed",
+            "failed-now",
+            "passed",
+            "failed",
+            "failed",
+            "failed",
+            "failed",
+            "failed"
+        ])
+    );
 
     let unregistered = format!("serviceName={service}&ip=127.0.0.2&port={}", target.port);
     assert_eq!(send(&unregistered, json!({"type": "TCP"})).status, 404);

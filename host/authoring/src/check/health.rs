@@ -2,11 +2,11 @@
 
 use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
-use super::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
+use super::{CheckOutcome, ConformanceReport, NotPassed, simulated, skip_unless};
 use crate::call::{LoadedPlugin, synthetic_target};
 use crate::{Failure, load_one};
 use muster_core::plugin::Settings;
-use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
+use muster_wasm::{CallTrace, CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +31,7 @@ struct HealthCheckHarness<'a> {
 pub(super) async fn check(
     loaded: &LoadedPlugin,
     plugin_settings: &Settings,
+    traces: &[CallTrace],
     report: &mut ConformanceReport,
 ) -> Result<(), Failure> {
     let mut harness =
@@ -54,6 +55,14 @@ pub(super) async fn check(
         let result = harness.call(name, target, false).await?;
         report.add(name, rule, check_timely_verdict(&result).and(connected(&result)));
     }
+    if !loaded.is_replayable() {
+        simulated::skip("traffic on wasi-sockets cannot be simulated", report);
+    } else if verdict(&closed_result).is_err() {
+        // A plugin that hangs would take seconds for each fault.
+        simulated::skip("needs a verdict for a closed port", report);
+    } else {
+        simulated::check(loaded, harness.build_call(closed), traces, report).await?;
+    }
     let outcome = if loaded.is_replayable() {
         check_replay(loaded, &closed_result).await?
     } else {
@@ -72,7 +81,7 @@ pub(super) async fn check(
 impl HealthCheckHarness<'_> {
     fn build_call(&self, address: SocketAddr) -> CheckCall {
         let target = synthetic_target(&address.ip().to_string(), address.port());
-        CheckCall::new(target, address, Arc::clone(&self.settings), DEADLINE)
+        CheckCall { is_mock: true, ..CheckCall::new(target, address, Arc::clone(&self.settings), DEADLINE) }
     }
 
     async fn call(

@@ -9,6 +9,7 @@ mod hook;
 mod lookup;
 mod report;
 mod settings;
+mod simulated;
 mod targets;
 mod validator;
 
@@ -19,7 +20,7 @@ use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
 use muster_core::plugin::PluginKind;
 use report::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(super) use hook::with_endpoints;
 pub(super) use settings::SECRET_MARKER;
@@ -36,6 +37,10 @@ pub struct PluginCheckArgs {
     /// Plugin settings; missing required ones are generated
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
+    /// Health check: trace of a passing probe, whose steps are broken in turn; may be repeated [default:
+    /// those in the project's traces/]
+    #[arg(long, value_name = "FILE")]
+    trace: Vec<PathBuf>,
     /// Event hook: JSON file of events that it sends, as for `muster plugin run` [default: one of each kind]
     #[arg(long, value_name = "FILE")]
     events: Option<PathBuf>,
@@ -48,6 +53,7 @@ pub struct PluginCheckArgs {
 pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
     let overrides = parse_plugin_settings(&check.settings)?;
     let events = check.events.as_deref().map_or_else(|| Ok(events::one_of_each_kind()), events::read)?;
+    let traces = simulated::read_traces(&check.trace, Path::new(&check.plugin))?;
     let (name, report) = runtime()?.block_on(async {
         let mut report = ConformanceReport::default();
         let rule = "is a component of a supported version, imports only what its manifest grants, and \
@@ -64,7 +70,7 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
         let plugin_settings = loaded.descriptor.with_samples(overrides, SECRET_MARKER);
         settings::check(&loaded, &plugin_settings, &mut report).await;
         match loaded.kind {
-            PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &mut report).await?,
+            PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &traces, &mut report).await?,
             PluginKind::MemberLookup => lookup::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::EventHook => hook::check(&loaded, &plugin_settings, events, &mut report).await?,
             PluginKind::ConfigValidator => {

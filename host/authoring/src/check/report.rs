@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 pub(super) enum NotPassed {
     /// The plugin broke the rule.
     Failed(String),
+    /// The plugin conforms, but its author should look at this.
+    Warning(String),
     /// The plugin did not get into the situation that the rule is about.
     Skipped(&'static str),
 }
@@ -43,17 +45,28 @@ impl ConformanceReport {
     }
 
     pub(super) fn as_text(&self, plugin: &str) -> String {
+        let indent = |reason: &str| reason.replace('\n', "\n        ");
         let line = |(name, rule, outcome): &(&str, &str, CheckOutcome)| match outcome {
             Ok(()) => format!("ok      {name:<20} {rule}\n"),
-            Err(NotPassed::Failed(reason)) => format!("FAILED  {name:<20} {rule}\n        {reason}\n"),
+            Err(NotPassed::Failed(reason)) => {
+                format!("FAILED  {name:<20} {rule}\n        {}\n", indent(reason))
+            }
+            Err(NotPassed::Warning(reason)) => {
+                format!("warning {name:<20} {rule}\n        {}\n", indent(reason))
+            }
             Err(NotPassed::Skipped(reason)) => format!("skipped {name:<20} {reason}\n"),
         };
         let lines: String = self.0.iter().map(line).collect();
         let total = self.0.len();
         let of_total = |count| format!("{count} of {total} {}", if total == 1 { "check" } else { "checks" });
+        let warnings =
+            match self.0.iter().filter(|check| matches!(check.2, Err(NotPassed::Warning(_)))).count() {
+                0 => String::new(),
+                warned => format!("; {} warned", of_total(warned)),
+            };
         match (self.failed(), self.skipped()) {
-            (0, 0) => format!("{lines}{plugin}: conforms"),
-            (0, skipped) => format!("{lines}{plugin}: conforms; {} skipped", of_total(skipped)),
+            (0, 0) => format!("{lines}{plugin}: conforms{warnings}"),
+            (0, skipped) => format!("{lines}{plugin}: conforms{warnings}; {} skipped", of_total(skipped)),
             (failed, _) => format!("{lines}{plugin}: {} failed", of_total(failed)),
         }
     }
@@ -67,6 +80,11 @@ impl ConformanceReport {
                 Ok(()) => checks.push(json!({"check": check, "rule": rule, "ok": true, "why": null})),
                 Err(NotPassed::Failed(why)) => {
                     checks.push(json!({"check": check, "rule": rule, "ok": false, "why": why}));
+                }
+                Err(NotPassed::Warning(text)) => {
+                    checks.push(
+                        json!({"check": check, "rule": rule, "ok": true, "why": null, "warning": text}),
+                    );
                 }
                 Err(NotPassed::Skipped(why)) => {
                     skipped.push(json!({"check": check, "rule": rule, "why": why}))

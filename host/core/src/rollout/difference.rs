@@ -39,8 +39,9 @@ pub enum Difference {
     },
     /// The versions respond differently to a test case.
     Simulated {
-        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise`, `ipv6`,
-        /// `host-name`, `splits` or `changes`. For any other case: `KIND:NAME`.
+        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise`, `silence`,
+        /// `status-500`, `empty-body` or `cut-off`, with `@N` if only step N is broken; or `ipv6`,
+        /// `host-name`, `splits`, `stalls` or `changes`. For any other case: `KIND:NAME`.
         fault: String,
         /// For a simulated target, a phrase that completes "a target that". For any other case,
         /// the whole headline.

@@ -46,6 +46,16 @@ impl HostTcpSocket for GuestState {
         self.sockets().start_listen(this).await
     }
 
+    fn start_connect(
+        &mut self,
+        this: Socket,
+        network: Resource<Network>,
+        address: IpSocketAddress,
+    ) -> SocketResult<()> {
+        let address = self.call.scope.route().map_or(address, |route| route.redirect(address.into()).into());
+        HostTcpSocket::start_connect(&mut self.sockets(), this, network, address)
+    }
+
     fn finish_connect(
         &mut self,
         this: Socket,
@@ -58,7 +68,6 @@ impl HostTcpSocket for GuestState {
 
     forward! {
         finish_bind() -> SocketResult<()>;
-        start_connect(network: Resource<Network>, address: IpSocketAddress) -> SocketResult<()>;
         finish_listen() -> SocketResult<()>;
         accept() -> SocketResult<(Socket, Resource<DynInputStream>, Resource<DynOutputStream>)>;
         local_address() -> SocketResult<IpSocketAddress>;

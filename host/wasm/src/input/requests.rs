@@ -31,6 +31,8 @@ pub struct CheckCall {
     pub address: SocketAddr,
     /// The other allowed addresses of the target's name.
     pub other_addresses: Vec<IpAddr>,
+    /// Whether `address` is a mock that serves every port. Its host may have real servers on the others.
+    pub is_mock: bool,
     /// The state that the previous probe saved. Empty if there is nothing.
     pub state: Vec<u8>,
     /// Settings with secrets resolved. Defaults may be omitted.
@@ -50,7 +52,16 @@ impl CheckCall {
         deadline: Duration,
     ) -> Self {
         let TargetAddresses { first: address, others: other_addresses } = addresses.into();
-        Self { target, address, other_addresses, state: Vec::new(), settings, deadline, trace: false }
+        Self {
+            target,
+            address,
+            other_addresses,
+            is_mock: false,
+            state: Vec::new(),
+            settings,
+            deadline,
+            trace: false,
+        }
     }
 }
 

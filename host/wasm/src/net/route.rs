@@ -9,6 +9,8 @@ pub(crate) struct TargetRoute {
     others: Vec<IpAddr>,
     /// The port that the guest has selected instead of the check's own.
     pub(crate) selected_port: Option<u16>,
+    /// Whether a selected port leads to the check's own.
+    is_mock: bool,
     latest: Option<Attempt>,
 }
 
@@ -20,13 +22,20 @@ enum Attempt {
 }
 
 impl TargetRoute {
-    pub(crate) const fn new(preferred: SocketAddr, others: Vec<IpAddr>) -> Self {
-        Self { preferred, others, selected_port: None, latest: None }
+    pub(crate) const fn new(preferred: SocketAddr, others: Vec<IpAddr>, is_mock: bool) -> Self {
+        Self { preferred, others, selected_port: None, is_mock, latest: None }
     }
 
     /// Returns the address that is tried first, with the selected port.
     pub(crate) fn address(&self) -> SocketAddr {
-        SocketAddr::new(self.preferred.ip(), self.selected_port.unwrap_or(self.preferred.port()))
+        let selected = self.selected_port.filter(|_| !self.is_mock);
+        SocketAddr::new(self.preferred.ip(), selected.unwrap_or(self.preferred.port()))
+    }
+
+    /// Returns where a guest's own socket connects for `peer`. It differs only for a mock's selected port.
+    pub(crate) fn redirect(&self, peer: SocketAddr) -> SocketAddr {
+        let is_selected = peer.ip() == self.preferred.ip() && Some(peer.port()) == self.selected_port;
+        if self.is_mock && is_selected { self.preferred } else { peer }
     }
 
     pub(crate) const fn has_several_addresses(&self) -> bool {

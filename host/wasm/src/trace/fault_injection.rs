@@ -30,15 +30,37 @@ pub enum TargetFault {
 /// The body of a simulated status 500. It is JSON, because a check that finds no field in it may pass.
 pub(super) const ERROR_BODY: &str = r#"{"error":"Internal Server Error"}"#;
 
-/// Number of responses of each kind in a synthetic trace.
-const SYNTHETIC_RESPONSES: usize = 32;
 /// Length of a random response if there is no original to match.
 const DEFAULT_NOISE_BYTES: usize = 64;
 
 impl TargetFault {
-    /// The faults on which a rollout compares versions.
-    pub const COMPARED: [Self; 5] =
-        [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
+    /// The faults of `--faults`, `plugin check` and rollouts.
+    pub const ALL: [Self; 9] = [
+        Self::Refuses,
+        Self::Silent,
+        Self::ServerError,
+        Self::EmptyBody,
+        Self::CutOff,
+        Self::Closes,
+        Self::Noise,
+        Self::Unreachable,
+        Self::TimesOut,
+    ];
+
+    /// Returns its name in a table.
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Refuses => "closed port",
+            Self::Unreachable => "no route",
+            Self::TimesOut => "connect timeout",
+            Self::Closes => "hang-up",
+            Self::Noise => "random bytes",
+            Self::Silent => "silence",
+            Self::ServerError => "status 500",
+            Self::EmptyBody => "empty body",
+            Self::CutOff => "cut-off response",
+        }
+    }
 
     /// Returns its name in the API.
     pub const fn code(self) -> &'static str {
@@ -118,31 +140,13 @@ impl TargetFault {
         steps.iter().any(|step| self.response(&step.call, None, &mut |_| ()).is_some())
     }
 
-    /// Injects this fault into `steps`.
+    /// Writes this fault into the `steps` of a trace.
     pub fn inject(self, steps: &mut [TraceStep], mut noise: impl FnMut(&mut [u8])) {
         for step in steps {
             if let Some(response) = self.response(&step.call, step.output.as_ref(), &mut noise) {
                 step.output = Some(response);
             }
         }
-    }
-
-    /// Generates the steps of a target that has this fault from the start.
-    pub(crate) fn synthetic_steps(self, mut noise: impl FnMut(&mut [u8])) -> Vec<TraceStep> {
-        let step =
-            |call: &str, output| TraceStep { call: call.to_owned(), input: Value::Null, output, us: 0 };
-        let mut steps = Vec::new();
-        if self.requires_read() {
-            steps.push(step("dial.connect", Some(json!({"ok": 0}))));
-        }
-        for _ in 0..SYNTHETIC_RESPONSES {
-            for call in ["dial.connect", "dial.read", "udp.receive", "fetch.send"] {
-                if let Some(response) = self.response(call, None, &mut noise) {
-                    steps.push(step(call, Some(response)));
-                }
-            }
-        }
-        steps
     }
 }
 
@@ -162,10 +166,9 @@ mod tests {
 
     #[test]
     fn connect_only_check_is_unaffected_by_response_faults() {
-        let (all, connect_only) = (steps(), &steps()[..1]);
-        assert!(TargetFault::COMPARED.iter().all(|fault| fault.affects(&all)));
+        let connect_only = &steps()[..1];
         let effective: Vec<_> =
-            TargetFault::COMPARED.into_iter().filter(|fault| fault.affects(connect_only)).collect();
+            TargetFault::ALL.into_iter().filter(|fault| fault.affects(connect_only)).collect();
         assert_eq!(effective, [TargetFault::Refuses, TargetFault::Unreachable, TargetFault::TimesOut]);
     }
 
@@ -176,20 +179,5 @@ mod tests {
         assert_eq!(injected[0], steps()[0]);
         let read = TraceBytes::read(&injected[1].output.as_ref().unwrap()["ok"]).unwrap();
         assert_eq!(read.0, [0xff; 16]);
-    }
-
-    #[test]
-    fn synthetic_target_fails_on_every_attempt() {
-        let count = |fault: TargetFault, call: &str| {
-            fault.synthetic_steps(|_| ()).iter().filter(|step| step.call == call).count()
-        };
-        assert_eq!(
-            (count(TargetFault::Refuses, "dial.connect"), count(TargetFault::Refuses, "dial.read")),
-            (SYNTHETIC_RESPONSES, 0)
-        );
-        assert_eq!(
-            (count(TargetFault::Noise, "dial.connect"), count(TargetFault::Noise, "dial.read")),
-            (1, SYNTHETIC_RESPONSES)
-        );
     }
 }

@@ -4,6 +4,7 @@
 //! remaining time. Given the same results, a call therefore behaves identically; otherwise the replay names
 //! the diverging step. `sdk/docs/testing.md` documents the format.
 
+mod fault_case;
 mod fault_injection;
 mod format;
 mod issued_tokens;
@@ -12,6 +13,7 @@ mod record_replay;
 mod simulated_target;
 mod wasi;
 
+pub use fault_case::{FaultCase, ProbeStep};
 pub use fault_injection::TargetFault;
 pub use format::{
     CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, MAX_TRACE_BYTES, SelectTraceInput,

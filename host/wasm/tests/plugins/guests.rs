@@ -153,6 +153,11 @@ guests! {
             }
         }
     }
+    asks_two_ports {
+        async fn meets_the_faults_of_its_second_port(stage) {
+            crate::state_and_ports::second_port_breaks_alone(stage).await;
+        }
+    }
     connects {
         async fn passes_only_if_the_target_accepts(stage) {
             let check = stage.check("connects").await;

@@ -52,6 +52,31 @@ pub async fn passes_its_state_on(fixture: &HostFixture, component: bytes::Bytes)
     assert_replays(fixture, LiveCall::Check(with_state(server, "", "7"))).await;
 }
 
+pub async fn second_port_breaks_alone(fixture: &HostFixture) {
+    let mut manifest = manifest();
+    grant(&mut manifest);
+    fixture.load("asks_two_ports:any-status", manifest).await.unwrap();
+    let version = fixture.host.active(PluginKind::HealthCheck, "guest").unwrap();
+    let recording: Recording = serde_json::from_str(
+        r#"{"withheld": false, "exact": true, "steps": [
+            {"call": "dial.connect", "out": {"ok": 0}, "us": 0},
+            {"call": "dial.read", "in": {"connection": 0}, "out": {"ok": "well"}, "us": 0},
+            {"call": "ports.select-port", "in": {"port": 81}, "out": {"ok": true}, "us": 0},
+            {"call": "fetch.send", "in": {"method": "GET", "path": "/varz"}, "us": 0,
+             "out": {"ok": {"status": 200, "headers": [], "body": "7", "cut": false}}}
+        ]}"#,
+    )
+    .unwrap();
+    let settings = Settings::from([("ports".into(), "81".into())]).into();
+    let call = CheckCall { settings, ..call(fixture.silent, "") };
+    let mut passed = Vec::new();
+    for (case, broken) in recording.with_faults() {
+        let (verdict, _) = version.check_recorded(call.clone(), Some(&broken), 0).await.unwrap();
+        passed.extend((verdict.unwrap().outcome == Outcome::Passed).then(|| case.code()));
+    }
+    assert_eq!(passed, ["status-500@3", "empty-body@3"]);
+}
+
 #[tokio::test]
 async fn only_listed_ports_are_reached() {
     let (fixture, check) = load().await;
@@ -67,6 +92,8 @@ async fn only_listed_ports_are_reached() {
         assert_eq!(verdict_message(check.check(select(own.port(), other)).await.result), "own");
         assert_eq!(verdict_message(run(&check, own, "").await.result), "own");
     }
+    let mock = CheckCall { is_mock: true, ..select(other, other) };
+    assert_eq!(verdict_message(check.check(mock).await.result), "own");
     let denied = check.check(select(other, own.port())).await.result.unwrap();
     assert_eq!(denied.outcome, Outcome::Inconclusive);
     assert!(denied.message.contains(&format!("port {other} is not listed in the setting 'ports'")));
@@ -170,7 +197,7 @@ async fn simulated_faults_give_the_verdicts_of_real_ones() {
     {
         let (_, real) = version.check_recorded(call(healthy, mode), None, 0).await.unwrap();
         let rows = version.simulate_faults(call(healthy, mode), real.into_steps()).await.unwrap();
-        let simulated = |fault| rows.iter().find(|row| row.fault == fault).unwrap().verdict.clone();
+        let simulated = |fault| rows.iter().find(|row| row.name() == fault).unwrap().verdict.clone();
         for (fault, response) in [("status-500", error.to_owned()), ("empty-body", empty), ("cut-off", cut)] {
             let server = serve_response(response.into()).await;
             assert_eq!(simulated(fault), run(&check, server, mode).await.result.unwrap());

@@ -19,7 +19,14 @@ function Subject({ difference }: { difference: Difference }): JSX.Element {
   if (difference.kind === 'simulated') {
     const { fault, description } = difference;
     const targets: Record<string, string | undefined> = t.simulated;
-    return <div class="name">{targets[fault] ?? description}</div>;
+    const [name = fault, step] = fault.split('@');
+    const target = targets[name];
+    if (target === undefined || step === undefined) return <div class="name">{target ?? description}</div>;
+    return (
+      <div class="name" title={description}>
+        {t.atStep(target, step)}
+      </div>
+    );
   }
   const { namespace, group, service } = difference;
   return (

@@ -73,7 +73,11 @@ export const t = {
   simulated: {
     refuses: tr('A target that refuses connections', '拒绝连接的目标'),
     unreachable: tr('A target that cannot be reached', '无法到达的目标'),
-    'times-out': tr('A target that never responds', '没有响应的目标'),
+    'times-out': tr('A target whose connections time out', '连接超时的目标'),
+    silence: tr('A target that never responds', '没有响应的目标'),
+    'status-500': tr('A target that responds with status 500', '返回状态码 500 的目标'),
+    'empty-body': tr('A target that responds with an empty body', '响应体为空的目标'),
+    'cut-off': tr('A target that cuts its response off', '响应被截断的目标'),
     closes: tr('A target that closes the connection', '关闭连接的目标'),
     noise: tr('A target that sends garbage', '返回乱码的目标'),
     ipv6: tr('A target with an IPv6 address', '使用 IPv6 地址的目标'),
@@ -81,6 +85,10 @@ export const t = {
     splits: tr('A target that responds in two parts', '分两次返回响应的目标'),
     changes: tr('A target that changes its response', '响应发生变化的目标'),
   },
+  atStep: tr(
+    (target: string, step: string) => `${target} at step ${step}`,
+    (target, step) => `在第 ${step} 步${target}`,
+  ),
   gains: tr('Gains', '增加'),
   loses: tr('Loses', '失去'),
   memberList: tr('The member list', '节点列表'),

@@ -3,7 +3,7 @@
 use super::format::{TraceEnd, TraceStep};
 use super::issued_tokens::{self, SentData};
 use super::json::{TraceBytes, TraceValue};
-use super::simulated_target::SimulatedTarget;
+use super::simulated_target::{SimulatedTarget, SimulationNotes};
 use crate::input::redaction::SecretRedactor;
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -143,10 +143,17 @@ impl TraceTape {
         Self::new(TapeMode::Simulate(response), Vec::new(), SecretRedactor::withheld(false), 0)
     }
 
-    pub(crate) fn of_target(target: SimulatedTarget) -> Self {
-        let tape = Self::lenient(Vec::new(), false, 0);
+    /// Clocks and random bytes are those of the `real` probe, whose responses may depend on a nonce.
+    pub(crate) fn of_target(target: SimulatedTarget, real: &[TraceStep], seed: u128) -> Self {
+        let readings = real.iter().filter(|step| step.call.starts_with("wasi.")).cloned().collect();
+        let tape = Self::lenient(readings, false, seed);
         tape.0.lock().target = Some(target);
         tape
+    }
+
+    /// Returns the notes of the simulated target, which are empty without one.
+    pub(crate) fn simulation_notes(&self) -> SimulationNotes {
+        self.0.lock().target.as_ref().map(|target| target.notes).unwrap_or_default()
     }
 
     /// Sets the date of a replay, so that a guest may read the wall clock at other points than
@@ -367,7 +374,7 @@ impl TapeState {
 
     /// Returns the next result of a call with this name, or a default that ends the exchange.
     fn next_lenient(&mut self, call: &str, input: &Value) -> Option<Value> {
-        if let Some(target) = self.target.as_mut().filter(|_| !call.starts_with("wasi.")) {
+        if let Some(target) = self.target.as_mut().filter(|_| SimulatedTarget::answers(call)) {
             return target.respond(call, input);
         }
         let rest = self.steps.get(self.position..).unwrap_or_default();
@@ -397,7 +404,11 @@ impl TapeState {
         self.synthesized += 1;
         match call {
             "wasi.wall-clock" | "wasi.monotonic-clock" => {
-                Some(json!({"ok": FROZEN_CLOCK_NANOS + self.synthesized * CLOCK_STEP_NANOS}))
+                // The clock must not go back after the last recorded reading.
+                let last = self.steps.iter().rfind(|step| step.call == call);
+                let last = last.and_then(|step| step.output.as_ref()?["ok"].as_u64());
+                let start = last.unwrap_or(FROZEN_CLOCK_NANOS);
+                Some(json!({"ok": start.saturating_add(self.synthesized * CLOCK_STEP_NANOS)}))
             }
             "wasi.random" | "wasi.insecure-random" => {
                 let length = usize::try_from(input.get("length")?.as_u64()?).ok()?;

@@ -6,6 +6,10 @@ export const faultNames: Partial<Record<string, string>> = {
   'status-500': tr('Status 500', '状态码 500'),
   'empty-body': tr('Empty body', '响应体为空'),
   'cut-off': tr('Cut-off response', '响应被截断'),
+  closes: tr('Hang-up', '连接被关闭'),
+  noise: tr('Random bytes', '返回乱码'),
+  unreachable: tr('No route', '网络不可达'),
+  'times-out': tr('Connect timeout', '连接超时'),
 };
 
 export const t = {
@@ -76,6 +80,14 @@ export const t = {
   faultsText: tr(
     'These faults are simulated. Only a detected fault makes an instance unhealthy.',
     '以下故障是模拟的。只有能发现的故障才会使实例变为不健康。',
+  ),
+  atStep: tr(
+    (step: string) => `At step ${step}`,
+    (step) => `第 ${step} 步`,
+  ),
+  stepFaults: tr(
+    (detected: number, all: number) => `Faults of single steps: ${detected} of ${all} detected.`,
+    (detected, all) => `单个步骤的故障：共 ${all} 个，能发现 ${detected} 个。`,
   ),
   detected: tr('Detected', '能发现'),
   missed: tr('Not detected', '不能发现'),
