@@ -15,7 +15,7 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # The suite `upgrade` builds the last release.
@@ -23,7 +23,7 @@ jobs:
       - uses: ./.github/actions/tools
       - run: tests/run release
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs
           path: |
