@@ -3,7 +3,7 @@
 //! The HTTP/2 client is written by hand. Each connection carries one call, so there is no connection state to
 //! track. Frame types are from RFC 9113, header field indices from RFC 7541.
 
-mod trailers;
+mod headers;
 
 use muster_sdk::health_check::*;
 use std::io::{self, BufReader, Read, Write};
@@ -53,7 +53,15 @@ impl HealthCheck for Grpc {
             Some(name) => uri_host(name),
             None => format!("{}:{}", uri_host(&target.address), target.port),
         };
-        Ok(match call(&mut connection, &request(scheme, &authority, settings.text("service"))) {
+        let request = request(scheme, &authority, settings.text("service"));
+        let mut http_status = None;
+        let response = call(&mut connection, &request, &mut http_status);
+        // A proxy's error page is no gRPC message, and its status says more than its content.
+        let explain = |otherwise: &str| match http_status {
+            None | Some(..=200) => otherwise.to_owned(),
+            Some(status) => format!("the server or its proxy responded with HTTP status {status}"),
+        };
+        Ok(match response {
             Ok(HealthResponse::Status(1)) => Verdict::passed(),
             Ok(HealthResponse::Status(2)) => {
                 Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING")
@@ -66,7 +74,7 @@ impl HealthCheck for Grpc {
             }
             Ok(HealthResponse::NoStatus | HealthResponse::Error(OK | UNIMPLEMENTED)) => Verdict::failed(
                 "grpc.no-status",
-                "the call ended without a status; does the server implement grpc.health.v1.Health?",
+                explain("the call ended without a status; does the server implement grpc.health.v1.Health?"),
             ),
             Ok(HealthResponse::Error(code @ (PERMISSION_DENIED | UNAUTHENTICATED))) => Verdict::inconclusive(
                 "grpc.access-denied",
@@ -75,7 +83,7 @@ impl HealthCheck for Grpc {
             Ok(HealthResponse::Error(code)) => {
                 Verdict::failed("grpc.no-status", format!("the call failed with gRPC status {code}"))
             }
-            Ok(HealthResponse::Invalid(reason)) => Verdict::failed("grpc.bad-response", reason),
+            Ok(HealthResponse::Invalid(reason)) => Verdict::failed("grpc.bad-response", explain(reason)),
             Err(error) => DialError::from(error).verdict("grpc"),
         })
     }
@@ -189,7 +197,12 @@ fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
     .concat()
 }
 
-fn call(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<HealthResponse> {
+/// Makes the call, and sets `http_status` when the response begins.
+fn call(
+    connection: &mut (impl Read + Write),
+    request: &[u8],
+    http_status: &mut Option<u16>,
+) -> io::Result<HealthResponse> {
     connection.write_all(request)?;
     let mut connection = BufReader::with_capacity(READ_BUFFER_BYTES, connection);
     // Acknowledgements are sent only before a blocking read: a server that has already responded does not
@@ -222,10 +235,15 @@ fn call(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Heal
         if let Some(status) = parse_status(&message) {
             return Ok(status);
         }
-        if kind == HEADERS && flags & END != 0 {
+        if kind == HEADERS {
             let priority_bytes = if flags & PRIORITY == 0 { 0 } else { 5 };
             let block = strip_padding(&payload, flags).get(priority_bytes..).unwrap_or_default();
-            return Ok(trailers::grpc_status(block).map_or(HealthResponse::NoStatus, HealthResponse::Error));
+            *http_status = headers::http_status(block).or(*http_status);
+            if flags & END != 0 {
+                return Ok(
+                    headers::grpc_status(block).map_or(HealthResponse::NoStatus, HealthResponse::Error)
+                );
+            }
         }
         if kind == DATA && flags & END != 0 {
             return Ok(HealthResponse::NoStatus);
@@ -247,7 +265,10 @@ fn strip_padding(payload: &[u8], flags: u8) -> &[u8] {
 fn parse_status(message: &[u8]) -> Option<HealthResponse> {
     let (&[compressed, a, b, c, d], rest) = message.split_first_chunk::<5>()?;
     let length = usize::try_from(u32::from_be_bytes([a, b, c, d])).ok()?;
-    if compressed != 0 || length > MAX_FRAME_BYTES {
+    if compressed > 1 {
+        return Some(HealthResponse::Invalid("the response is not a gRPC message"));
+    }
+    if compressed == 1 || length > MAX_FRAME_BYTES {
         return Some(HealthResponse::Invalid("the response is compressed or too large"));
     }
     // `ServingStatus status = 1`, omitted if 0.

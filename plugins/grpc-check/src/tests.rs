@@ -148,3 +148,18 @@ fn ipv6_authority_has_brackets() {
         assert!(net.written(0).starts_with(&request(HTTP, "[fd00::5]:5052", "")), "{address}");
     }
 }
+
+#[test]
+fn web_page_is_reported_with_its_http_status() {
+    for (status, page, expected) in [
+        (&b"\x48\x03502"[..], "<html>", "HTTP status 502"),
+        (b"\x8d", "", "HTTP status 404"),
+        (b"\x88", "<html>", "not a gRPC message"),
+    ] {
+        let frames = [frame(HEADERS, END_HEADERS, 1, status), frame(DATA, END, 1, page.as_bytes())];
+        let net = FakeNet::new().accepts(Script::new().send(frames.concat()));
+        let verdict = Grpc::check(&Target::at("10.0.0.1", 1), &Settings::default(), &net).unwrap();
+        assert_eq!(verdict.outcome, Outcome::Failed);
+        assert!(verdict.message.ends_with(expected), "{}", verdict.message);
+    }
+}

@@ -39,6 +39,13 @@ fn server_verdict(reply: &str, message: String) -> Verdict {
     let text = text.to_ascii_lowercase();
     match kind {
         "LOADING" => Verdict::failed_now("redis.loading", message),
+        "MISCONF" => {
+            let cause = message.split(". ").next().unwrap_or_default();
+            Verdict::failed(
+                "redis.error",
+                format!("the server refuses writes and PING, but may serve reads: {cause}"),
+            )
+        }
         "NOAUTH" | "WRONGPASS" | "NOPERM" | "DENIED" => Verdict::inconclusive("redis.access-denied", message),
         "ERR" if text.contains("auth") || text.contains("password") => {
             Verdict::inconclusive("redis.access-denied", message)

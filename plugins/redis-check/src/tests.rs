@@ -139,3 +139,10 @@ fn damaged_replies_give_a_verdict() {
         }
     }
 }
+
+#[test]
+fn server_with_a_full_disk_fails_and_says_that_reads_may_work() {
+    let verdict = check(&[], &server("-MISCONF Unable to persist to disk. Commands are disabled.\r\n"));
+    assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "redis.error"));
+    assert!(verdict.message.ends_with("may serve reads: MISCONF Unable to persist to disk"));
+}

@@ -91,3 +91,15 @@ async fn malformed_response_headers_are_tolerated() {
         Err(SecureError::Failed(FetchError::BadResponse(_)))
     ));
 }
+
+#[tokio::test]
+async fn http2_server_is_told_from_a_malformed_response() {
+    let settings_frame = "\0\0\0\x04\0\0\0\0\0";
+    for (response, is_other_protocol) in [(settings_frame, true), ("HTTP/1.1 abc\r\n\r\n", false)] {
+        let result = fetch_raw_response(response.into()).await;
+        let Err(SecureError::Failed(FetchError::BadResponse(message))) = result else {
+            panic!("{response:?}")
+        };
+        assert_eq!(message.contains("only HTTP/2"), is_other_protocol, "{message}");
+    }
+}

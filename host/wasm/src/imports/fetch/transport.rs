@@ -132,11 +132,7 @@ where
     let to_fetch_error = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(tls_cause(&error)?)))
     {
         Some(reason) => FetchError::Tls(one_line(&reason, 256)),
-        None => {
-            // If the connection closed before the request was sent, the cause is more informative.
-            let cause = error.source().filter(|_| error.is_canceled()).map(ToString::to_string);
-            FetchError::BadResponse(one_line(&cause.unwrap_or_else(|| error.to_string()), 256))
-        }
+        None => FetchError::BadResponse(explain_response(&error)),
     };
     // Tolerate what other clients accept: folded lines, which must be read as spaces (RFC 9112, section 5.2),
     // a space before the colon, and malformed header lines.
@@ -159,6 +155,21 @@ where
         result = &mut result => result,
         // The rest of the response is already buffered, or the connection failed.
         _ = &mut connection => result.await,
+    }
+}
+
+fn explain_response(error: &hyper::Error) -> String {
+    // If the connection closed before the request was sent, the cause is more informative.
+    let cause = error.source().filter(|_| error.is_canceled());
+    let text = cause.map_or_else(|| error.to_string(), ToString::to_string);
+    match text.as_str() {
+        // The first bytes of another protocol, after or before the request. hyper has no predicate for these.
+        "invalid HTTP version parsed" | "received unexpected message from connection" => {
+            "the server does not respond in HTTP/1; it may need TLS, or speak only HTTP/2, which is not \
+             supported"
+                .to_owned()
+        }
+        text => one_line(text, 256),
     }
 }
 

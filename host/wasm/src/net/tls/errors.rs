@@ -14,6 +14,21 @@ pub(super) fn cause(error: &io::Error) -> Option<&Error> {
 }
 
 impl TlsHandshake {
+    /// Explains a failed handshake. Servers send the same alert for a missing client certificate as for
+    /// unacceptable parameters, but ask for the certificate only after they have accepted those.
+    pub(super) fn explain_handshake(&self, error: &io::Error, wants_certificate: bool) -> String {
+        match cause(error) {
+            Some(Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity))
+                if !wants_certificate =>
+            {
+                "the server rejected the node's TLS parameters or the server name; the node supports no \
+                 P-521 key, CBC cipher or RSA key exchange"
+                    .to_owned()
+            }
+            _ => self.explain(error),
+        }
+    }
+
     /// Explains an error during or after the handshake.
     pub(crate) fn explain(&self, error: &io::Error) -> String {
         match cause(error) {
@@ -85,6 +100,10 @@ impl TlsHandshake {
                 }
                 format!("the certificate is not for {:?}, but for {names}", self.name)
             }
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                "the certificate or its CA uses an unsupported algorithm, such as P-521 or SHA-1".to_owned()
+            }
             CertificateError::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
                 "the certificate uses an old X.509 version without names; issue one with subjectAltName"
                     .to_owned()
@@ -144,5 +163,33 @@ fn format_duration(secs: u64) -> String {
         0..7_200 => format!("{} min", secs / 60),
         7_200..172_800 => format!("{} h", secs / 3_600),
         _ => format!("{} days", secs / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use muster_core::plugin::Settings;
+    use std::sync::Arc;
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::{TcpListener, TcpStream};
+
+    /// OpenSSL's whole response if it has only a P-521 key or CBC ciphers.
+    const HANDSHAKE_FAILURE: &[u8] = b"\x15\x03\x03\x00\x02\x02\x28";
+
+    #[tokio::test]
+    async fn client_certificate_is_suspected_only_after_a_request_for_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        server.write_all(HANDSHAKE_FAILURE).await.unwrap();
+        let handshake = TlsHandshake::new(Arc::default(), &Settings::new(), "127.0.0.1").unwrap();
+        let message = handshake.connect(client).await.unwrap_err();
+        assert!(message.contains("P-521") && !message.contains("client certificate"), "{message}");
+
+        let resolver = &handshake.config.client_auth_cert_resolver;
+        let (_, is_requested) = super::super::observe_request(async { resolver.resolve(&[], &[]) }).await;
+        let alert = io::Error::other(Error::AlertReceived(Alert::HandshakeFailure));
+        assert!(handshake.explain_handshake(&alert, is_requested).contains("client certificate"));
     }
 }

@@ -7,6 +7,7 @@ use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription as Alert, Error, SignatureScheme};
+use std::cell::Cell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -24,6 +25,8 @@ const REJECTION_STATUSES: [u16; 5] = [400, 401, 403, 495, 496];
 tokio::task_local! {
     /// The identity of the running handshake. A cached configuration has one resolver for all connections.
     static HANDSHAKE: Arc<ClientIdentity>;
+    /// Whether the server of the running handshake has asked for a certificate, even if there is none.
+    static IS_REQUESTED: Cell<bool>;
 }
 
 /// The period in which all certificates of a chain are valid, in Unix time.
@@ -170,13 +173,19 @@ pub(super) const fn is_rejection(alert: Alert) -> bool {
     )
 }
 
+/// Runs a handshake, and also returns whether the server asked for a client certificate.
+pub(super) async fn observe_request<T>(handshake: impl Future<Output = T>) -> (T, bool) {
+    IS_REQUESTED.scope(Cell::new(false), async { (handshake.await, IS_REQUESTED.with(Cell::get)) }).await
+}
+
 /// Notes that a server asks for the certificate.
 #[derive(Debug)]
 pub(super) struct ObservedResolver(pub(super) Arc<dyn ResolvesClientCert>);
 
 impl ResolvesClientCert for ObservedResolver {
     fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        // Without a certificate, the handshake is not observed.
+        let _ = IS_REQUESTED.try_with(|is_requested| is_requested.set(true));
+        // Without a certificate, there is no identity.
         let _ = HANDSHAKE.try_with(|identity| identity.is_presented.store(true, Ordering::Relaxed));
         self.0.resolve(issuers, schemes)
     }

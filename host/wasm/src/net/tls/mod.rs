@@ -8,7 +8,7 @@ mod pem;
 
 use super::task::on_task;
 use config_cache::CONFIGS;
-use identity::ClientIdentity;
+use identity::{ClientIdentity, observe_request};
 use muster_core::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde_json::{Value, json};
@@ -100,12 +100,12 @@ impl TlsHandshake {
     pub(crate) async fn connect(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
         let name = ServerName::try_from(self.name.clone())
             .map_err(|_| format!("{:?} is not a valid server name", self.name))?;
-        let connecting = TlsConnector::from(Arc::clone(&self.config)).connect(name, stream);
-        let connected = match &self.identity {
-            Some(identity) => identity.observe_handshake(Box::pin(connecting)).await,
-            None => connecting.await,
+        let connecting = Box::pin(TlsConnector::from(Arc::clone(&self.config)).connect(name, stream));
+        let (connected, wants_certificate) = match &self.identity {
+            Some(identity) => observe_request(identity.observe_handshake(connecting)).await,
+            None => observe_request(connecting).await,
         };
-        connected.map_err(|error| self.explain(&error))
+        connected.map_err(|error| self.explain_handshake(&error, wants_certificate))
     }
 
     /// Performs the handshake in a separate task, which is aborted when the future is dropped.
