@@ -1,5 +1,6 @@
 // node unasync.js FROM TO: copies the sources, and rewrites `async` and `await` into calls of `$async` and `$await` in web.js.
 // The engine runs no promise jobs during a call, and needs none, because every host function blocks. Line numbers are kept.
+// It also redirects imports of the interface `ports` to select_port.js.
 
 import fs from "node:fs";
 import { parse } from "acorn";
@@ -23,12 +24,13 @@ function rewrite(source) {
   return edits.reduceRight((text, [at, removed, inserted]) => text.slice(0, at) + inserted + text.slice(at + removed), source);
 }
 
-function copy(from, to, skipped = []) {
+function copy(from, to, root, skipped = []) {
   fs.mkdirSync(to, { recursive: true });
   for (const name of fs.readdirSync(from).filter((name) => !name.startsWith(".") && !skipped.includes(name))) {
-    if (fs.statSync(`${from}/${name}`).isDirectory()) copy(`${from}/${name}`, `${to}/${name}`);
+    if (fs.statSync(`${from}/${name}`).isDirectory()) copy(`${from}/${name}`, `${to}/${name}`, `${root}/..`);
     else if (/\.(m?js|json)$/.test(name)) {
       let source = fs.readFileSync(`${from}/${name}`, "utf8");
+      if (name !== "select_port.js") source = source.replace(/(["'])muster:plugin\/ports(@[\d.]+)?\1/g, `"${root}/select_port.js"`);
       try {
         if (name !== "last_words.js" && source.includes("async")) source = rewrite(source);
       } catch (error) {
@@ -40,4 +42,4 @@ function copy(from, to, skipped = []) {
   }
 }
 
-copy(process.argv[2], process.argv[3], ["target", "dist"]);
+copy(process.argv[2], process.argv[3], ".", ["target", "dist"]);

@@ -158,14 +158,20 @@ class URL {
 
 // The arguments of the current call. Only a target has a service.
 let [subject, settings] = [];
-export const enter = (given) => ([subject, settings = []] = given);
+let selectedPort = null;
+export const onSelectPort = (port) => (selectedPort = port);
+
+export function enter(given) {
+  [subject, settings = []] = given;
+  selectedPort = null;
+}
 
 // Returns null for the target, and otherwise the key of the setting that names the server.
 function endpointOf(url) {
   const server = `${url.hostname.replace(/[[\]]/g, "")}:${url.port || PORTS[url.protocol]}`;
-  if (subject?.service !== undefined && server === `${subject.address}:${subject.port}`.toLowerCase()) return null;
+  if (subject?.service !== undefined && server === `${subject.address}:${selectedPort ?? subject.port}`.toLowerCase()) return null;
   const found = settings.find(([, value]) => /^https?:\/\/[^/@]+(\/|$)/.test(value) && new URL(value).origin === url.origin);
-  if (!found) throw new TypeError(`fetch: ${server} is neither the target nor in a setting that grants.fetch names`);
+  if (!found) throw new TypeError(`fetch: ${server} is neither the target's selected port nor in a setting that grants.fetch names`);
   return found[0];
 }
 

@@ -165,6 +165,7 @@ pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
         "last_words.js",
         "package-lock.json",
         "package.json",
+        "select_port.js",
         "unasync.js",
         "web.js"
     ),

@@ -219,7 +219,9 @@ fn go_uses_net_http_and_explains_net_dial() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let source = r#"package export_muster_plugin_checker
 import ("fmt"; "io"; "net"; "net/http"; . "wit_component/muster_plugin_checker")
+import (ports "wit_component/muster_plugin_ports"; wit "go.bytecodealliance.org/pkg/wit/types")
 func get(target Target, send string) string {
+    if _, err := fmt.Sscan(send, &target.Port); err == nil { ports.SelectPort(wit.Some(target.Port)) }
     address := fmt.Sprint(target.Address, ":", target.Port)
     if send == "dial" { net.Dial("tcp", address) }
     response, err := http.Get("http://" + address)
@@ -232,6 +234,8 @@ func get(target Target, send string) string {
            cd own/export_muster_plugin_checker
            echo '{source}' >get.go
            sed -i 's/Check(_ Target/Check(target Target/; s/:= ask(.*/:= get(target, told["send"]), (*Verdict)(nil); _ = timeout/' checker.go
+           sed -i 's/^dial = .*/&\nports = "ports"/' ../plugin.toml
+           sed -i 's/.*"connect-timeout".*/{{Key: "ports", Kind: MakeKindText()}},\n&/' ../*_about/about.go
            muster plugin build .."#
     );
     let (success, output) = run_as_author(dir.path(), &script);
@@ -239,15 +243,23 @@ func get(target Target, send string) string {
     let target = http_target("+PONG by HTTP");
     assert_run_shows(dir.path(), target.port, "get", "answer = +PONG by HTTP");
     assert_run_shows(dir.path(), 1, "get", "Connection refused");
+    let settings = format!(r#"{{"send":"{0}","ports":"{0}"}}"#, target.port);
+    let run = format!("muster plugin run own {PATIENT} --target 127.0.0.1:1 --settings '{settings}'");
+    let (_, output) = run_as_author(dir.path(), &run);
+    assert!(output.contains("answer = +PONG by HTTP"), "{output}");
     assert_run_shows(dir.path(), target.port, "dial", "net.Dial and http.Transport have no sockets");
 }
 
 #[test]
 fn javascript_logs_in_with_fetch_and_its_trace_has_no_token() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
-    let lines = r#"about.describe = () => ({ name: "own", version: "0.1.0", summary: "logs in", settings: [setting("password", { tag: "secret" }, null, "")] });
+    let lines = r#"about.describe = () => ({ name: "own", version: "0.1.0", summary: "logs in", settings: [
+  setting("password", { tag: "secret" }, null, ""), setting("send", { tag: "text" }, null, ""), setting("ports", { tag: "text" }, null, "")] });
+import ports from "muster:plugin/ports";
 export const checker = {
   async check({ address, port }, settings) {
+    port = Number(new Map(settings).get("ports") ?? port);
+    ports.selectPort(port);
     const base = `http://${address}:${port}`;
     const { pass } = await (await fetch(new URL("/login", base), { method: "POST", body: new Map(settings).get("password") })).json();
     const [{ state }] = await Promise.all([fetch(`${base}/health`, { headers: { authorization: pass } }).then((got) => got.json())]);
@@ -269,6 +281,15 @@ export const checker = {
     assert!(success && output.contains("message   grün") && output.contains("host.log"), "{output}");
     assert!(!output.contains("opensesame") && !output.contains("hunter2"), "{output}");
     assert!(target.requests()[1].headers.contains(&("authorization".into(), "opensesame".into())));
+
+    let script = format!(
+        r#"sed -i 's/^dial = .*/&\nports = "ports"/' own/dist/own.toml
+           cp own/dist/own.* .
+           muster plugin run own.wasm {PATIENT} --target 127.0.0.1:1 --settings '{{"ports":"{}"}}'"#,
+        target.port
+    );
+    let (success, output) = run_as_author(dir.path(), &script);
+    assert!(success && output.contains("message   grün"), "{output}");
 }
 
 #[test]

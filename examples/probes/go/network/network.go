@@ -31,10 +31,12 @@ import (
 
 type pairs = []wit.Tuple2[string, string]
 
-// The target's HOST:PORT, if there is one, and the settings of the current call.
+// The target, if there is one, and the settings of the current call.
 var (
-	target   string
-	settings pairs
+	address      string
+	ownPort      uint16
+	selectedPort uint16
+	settings     pairs
 )
 
 //go:linkname dialTCP net.testHookDialTCP
@@ -52,9 +54,19 @@ func init() {
 // OnCheck notes the arguments of a call. The generated code passes them through it.
 func OnCheck[T any](of T, given pairs) (T, pairs) {
 	fields := reflect.ValueOf(of)
-	target = net.JoinHostPort(fields.FieldByName("Address").String(), fmt.Sprint(fields.FieldByName("Port")))
+	address = fields.FieldByName("Address").String()
+	ownPort = uint16(fields.FieldByName("Port").Uint())
+	selectedPort = ownPort
 	settings = given
 	return of, given
+}
+
+// OnSelectPort notes the port that further requests go to. The generated SelectPort returns through it.
+func OnSelectPort(port wit.Option[uint16], isSelected bool) bool {
+	if isSelected {
+		selectedPort = port.SomeOr(ownPort)
+	}
+	return isSelected
 }
 
 // OnFind is like OnCheck.
@@ -111,7 +123,7 @@ func server(of *url.URL) string {
 
 // endpointOf returns none for the target, and otherwise the key of the setting that names the server.
 func endpointOf(wanted *url.URL) (wit.Option[string], error) {
-	if strings.EqualFold(server(wanted), target) {
+	if strings.EqualFold(server(wanted), net.JoinHostPort(address, fmt.Sprint(selectedPort))) {
 		return wit.None[string](), nil
 	}
 	for _, setting := range settings {
@@ -119,7 +131,7 @@ func endpointOf(wanted *url.URL) (wit.Option[string], error) {
 			return wit.Some(setting.F0), nil
 		}
 	}
-	return wit.None[string](), fmt.Errorf("%s is neither the target nor in a setting that grants.fetch names", server(wanted))
+	return wit.None[string](), fmt.Errorf("%s is neither the target's selected port nor in a setting that grants.fetch names", server(wanted))
 }
 
 func convert(request *http.Request) (outgoing fetch.Request, err error) {
