@@ -20,6 +20,7 @@ pub mod fuzzy;
 pub mod health;
 pub mod host_rule;
 pub mod ids;
+mod ignored_settings;
 pub mod import;
 pub mod incidents;
 pub mod instance;

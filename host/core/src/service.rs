@@ -194,22 +194,6 @@ impl CheckerSettings {
         self.kind == NO_CHECKER
     }
 
-    /// Returns a warning for the author of a check that is valid, but does not do what it says.
-    ///
-    /// Nacos accepts a header whose value has a colon, and skips it (N030), so `HTTP` must do the same.
-    pub fn warning(&self) -> Option<String> {
-        let headers = self.settings.get("headers").filter(|_| self.kind == "HTTP")?;
-        let pairs = headers.split('|').filter_map(|entry| entry.split_once(':'));
-        let skipped: Vec<_> =
-            pairs.filter(|(_, value)| value.contains(':')).map(|(name, _)| name.trim()).collect();
-        let first = skipped.first()?;
-        Some(format!(
-            "HTTP does not send a header whose value has a colon: {}. Write '{first}:${{secret.token}}' \
-             and put the value in token, or use a SCRIPT check",
-            skipped.join(", ")
-        ))
-    }
-
     /// Returns it as the parameter `healthChecker`.
     pub fn to_json(&self) -> String {
         let mut fields = self.settings.clone();

@@ -17,6 +17,7 @@ mod health;
 mod hooks;
 mod http;
 mod limits;
+mod metadata_keys;
 mod nacos;
 mod naming;
 mod node;
@@ -56,6 +57,7 @@ pub use tree::{InvalidSetting, SettingLocation};
 pub use values::ByteSize;
 
 pub use health::millis;
+pub use metadata_keys::MetadataOwner;
 pub use reader::nearest;
 pub use values::parse_duration;
 
@@ -351,6 +353,10 @@ impl Settings {
             hints,
         };
         settings.hints.extend(settings.misspelled_variables(&variables, diagnostics));
+        for (name, check) in settings.health.rules.checks() {
+            let warnings = check.settings.checker.warnings();
+            settings.hints.extend(warnings.iter().map(|warning| format!("health.checks.{name}: {warning}")));
+        }
         if settings.is_clustered() && settings.cluster.previous_secret.is_some() {
             let hint = "cluster.previous-secret admits any node that has the old secret; remove it once all \
                         members have the new one";

@@ -284,7 +284,7 @@ impl<'a> SectionReader<'a> {
 pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
     let normalize = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
     let word = normalize(word);
-    let scored = known.iter().map(|known| (strsim::osa_distance(&word, known), *known));
+    let scored = known.iter().map(|known| (strsim::osa_distance(&word, &normalize(known)), *known));
     let limit = (word.chars().count() / 3).max(1);
     scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, known)| known)
 }

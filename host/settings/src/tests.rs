@@ -370,3 +370,10 @@ fn duplicate_key_is_named() {
         assert!(error.contains(&format!("duplicate key `{key}`")), "{error}");
     }
 }
+
+#[test]
+fn ignored_setting_of_a_named_check_gets_a_hint() {
+    let text = "[health.checks.web]\ntype = 'HTTP'\nsettings.expectedResponseCode = 204";
+    let hints = read_with_env(text, &[]).unwrap().hints;
+    assert!(hints[0].starts_with("health.checks.web: HTTP ignores expectedResponseCode"), "{hints:?}");
+}

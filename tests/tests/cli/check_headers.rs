@@ -1,4 +1,4 @@
-//! Headers of the `HTTP` check that Nacos's format cannot express.
+//! Warnings about headers, other settings and metadata that are accepted and ignored.
 
 use super::DEADLINE;
 use super::naming::{exits, prints, write};
@@ -27,4 +27,16 @@ fn header_with_a_colon_gets_a_warning_whose_advice_works() {
         let requests = target.requests();
         ensure(requests.iter().any(|request| request.headers.contains(&host)), || format!("{requests:?}"))
     });
+}
+
+#[test]
+fn ignored_settings_and_unknown_keys_are_stored_with_a_warning() {
+    let node = Node::start();
+    prints(&node, 0, "service create web -m muster.kep=true", "did you mean muster.keep?");
+    prints(&node, 0, "service update web -m muster.singel-primary=true", "mean muster.single-primary?");
+    prints(&node, 0, "service check web HTTP expectedResponseCode=204", "without rule=expected");
+    prints(&node, 0, "instance register web 127.0.0.1:1 -m muster.keep=true", "belongs to a service");
+    write(&node, "[[service]]\nname = 'web'\nmetadata.muster.fcats = 'role'");
+    prints(&node, 0, "apply services.toml --dry-run", "did you mean muster.facts?");
+    prints(&node, 0, "service show web", "muster.kep=true");
 }

@@ -17,7 +17,6 @@ use muster_command::namespaces;
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
 use muster_core::ids::PUBLIC;
-use muster_core::service::CheckerSettings;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -240,9 +239,6 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     }
     let scope = binding.scope().await?;
     let settings = arguments.settings.iter().chain(&arguments.script);
-    let checker =
-        CheckerSettings { kind: arguments.kind.clone(), settings: settings.clone().cloned().collect() };
-    checker.warnings().into_iter().for_each(warn);
     let settings = settings.map(|(key, value)| (key.clone(), json!(value))).collect();
     let check = CheckDefinition {
         health_checker: HealthChecker { kind: arguments.kind.clone(), settings },

@@ -18,6 +18,7 @@ use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;
 use muster_core::validate::InvalidInstance;
 use muster_import::migration::ensure_link_copies;
+use muster_settings::MetadataOwner;
 use serde_json::json;
 
 #[derive(Debug, clap::Subcommand)]
@@ -206,6 +207,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
             "the metadata {key} is set by health checks; see `muster service update SERVICE --facts NAMES`"
         )));
     }
+    MetadataOwner::Instance.warnings(metadata.iter().map(|(key, _)| key)).into_iter().for_each(warn);
     // JSON has no such numbers, so the request would omit the weight.
     if !weight.is_finite() {
         return Err(Failure::failed(InvalidInstance::Weight));

@@ -459,7 +459,6 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         if arguments.hide_failing == Some(true) {
             previous_release::admit_hide_failing(&client, cluster, &check).await?;
         }
-        check.checker.warnings().into_iter().for_each(warn);
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?

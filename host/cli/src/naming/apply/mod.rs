@@ -80,8 +80,6 @@ async fn apply(
     }
     let checks = services.iter().flat_map(|declared| declared.checks.values());
     let checks = checks.chain(bindings.values().map(|check| &check.settings));
-    let warnings: BTreeSet<_> = checks.clone().flat_map(|check| check.checker.warnings()).collect();
-    warnings.into_iter().for_each(warn);
     let types: Vec<_> = checks.map(|check| check.checker.kind.as_str()).collect();
     let may_lack_plugin = warn_of_missing_checks(server, &types).await;
     let mut plans = Vec::new();

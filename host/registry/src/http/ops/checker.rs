@@ -53,7 +53,7 @@ impl From<CheckerError> for ApiError {
 }
 
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
-/// Also returns the plugin's warnings.
+/// Also returns warnings about ignored settings, and those of the plugin.
 ///
 /// # Errors
 /// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and
@@ -66,8 +66,9 @@ pub(crate) async fn parse(
     let app = call.app;
     let mut checker = read(text)?;
     if checker.is_none() {
+        let warnings = checker.warnings();
         checker.settings.clear();
-        return Ok((checker, Vec::new()));
+        return Ok((checker, warnings));
     }
     restore_redacted(&mut checker, stored);
     let Some(plugin) = app.plugins.health_check(&checker.kind) else {
@@ -92,9 +93,7 @@ pub(crate) async fn parse(
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
     resolved.map_err(|error| invalid_settings(&checker.kind, &[error]))?;
     checker_policy::warn_of_literal_secrets(&plugin.descriptor(), &checker.settings, stored);
-    for warning in checker.warnings().into_iter().filter(|_| stored != Some(&checker.settings)) {
-        tracing::warn!(warning, "health check ignores a part of its settings");
-    }
+    let warnings = [checker.warnings(), warnings].concat();
     Ok((checker, warnings))
 }
 
