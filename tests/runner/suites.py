@@ -72,7 +72,7 @@ SHARED_SDK_MODULES = (
 SDK_TOOLS = (*SDKS, "java-2.3", "java-maintainer")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
-# Sections of the manual's "Server states" that take too long to install or to run in CI.
+# Sections of the manual's "Server states" whose servers take long to install or to run.
 SLOW_SERVERS = tuple(
     f"servers::states::{name}"
     for name in (
@@ -177,21 +177,11 @@ EXTENDED = [
     # These have elections, and leave about half of their cores idle. They come first, so that clippy uses that time.
     Suite(
         "production",
-        "examples/production: its README, the manual's commands and recipes, and the accident drill with real SDKs",
+        "examples/production: its README, and the manual's commands and recipes",
         cores=OWN_CORES,
         tools=("production", "java-2", "go-grpc"),
         tests=("production::*",),
-        excluded_tests=("production::bindings::*",),
-    ),
-    Suite(
-        "states",
-        "checks and recipes against real servers in their bad states",
-        cores=OWN_CORES,
-        tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
-        tests=("servers::states::*",),
-        excluded_tests=SLOW_SERVERS,
-        # They mostly wait for timeouts.
-        threads=10,
+        excluded_tests=("production::accidents::*", "production::bindings::*"),
     ),
     Suite(
         "cluster",
@@ -247,14 +237,6 @@ EXTENDED = [
         tests=("cli::*",),
     ),
     Suite(
-        "deploy",
-        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
-        cores=1,
-        tools=("kubernetes", "packaging"),
-        build=(scenarios.build_tour,),
-        steps=(scenarios.deployment,),
-    ),
-    Suite(
         "languages",
         "a plugin in C, and one that misbehaves at random",
         cores=1,
@@ -301,6 +283,24 @@ COMPLETE = {
 }
 # Neither do these, which `tests/run full` adds.
 LONG = [
+    Suite(
+        "states",
+        "checks and recipes against real servers in their bad states",
+        cores=OWN_CORES,
+        tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
+        tests=("servers::states::*",),
+        excluded_tests=SLOW_SERVERS,
+        # They mostly wait for timeouts.
+        threads=10,
+    ),
+    Suite(
+        "deploy",
+        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
+        cores=1,
+        tools=("kubernetes", "packaging"),
+        build=(scenarios.build_tour,),
+        steps=(scenarios.deployment,),
+    ),
     Suite(
         "drills",
         "clusters under load while leaders are lost, and members are cloned, replaced and added",
