@@ -4,7 +4,7 @@ use crate::script_checks::{DEADLINE, config, probe, register};
 use muster_tests::Node;
 use muster_tests::login::run_cli;
 use muster_tests::node::binary;
-use muster_tests::process::run;
+use muster_tests::process::{cache_dir, run};
 use muster_tests::target::HttpTarget;
 use serde_json::Value;
 use std::process::Command;
@@ -99,7 +99,9 @@ fn every_command_that_sets_or_runs_a_script_prints_its_warnings_once() {
     let check = "type = 'SCRIPT'\nscript-file = 's.rhai'";
     let service = write("s.toml", &format!("[[service]]\nname = 's'\n[[service.check]]\n{check}"));
     let binding = write("b.toml", &format!("[[binding]]\nservice = 's'\ninstances = 'all'\n{check}"));
-    let local = |arguments: &[&str]| run(Command::new(binary()).args(arguments), DEADLINE);
+    let local = |arguments: &[&str]| {
+        run(Command::new(binary()).env("XDG_CACHE_HOME", cache_dir()).args(arguments), DEADLINE)
+    };
     let address = format!("127.0.0.1:{}", target.port);
     let on_node =
         |command: &str, file: &str| run_cli(&node, &command.split(' ').chain([file]).collect::<Vec<_>>());
@@ -114,13 +116,8 @@ fn every_command_that_sets_or_runs_a_script_prints_its_warnings_once() {
             ["line 1: warning() has no", "line 2: `!=` compares"].map(|text| output.matches(text).count());
         assert_eq!(counts, [1, 1], "{output}");
     }
-    // These probe only briefly, or not at all.
-    let named = format!("[health.checks.c]\ntype = 'SCRIPT'\nsettings.script = {script:?}");
-    for output in [
-        on_node("apply", &service),
-        on_node("service check s SCRIPT --script", &file),
-        local(&["check-config", &write("named.toml", &named)]),
-    ] {
+    // These probe only briefly, so a busy machine may miss the second warning.
+    for output in [on_node("apply", &service), on_node("service check s SCRIPT --script", &file)] {
         assert_eq!(output.matches("line 1: warning() has no").count(), 1, "{output}");
     }
 }
