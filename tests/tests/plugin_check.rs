@@ -133,7 +133,7 @@ fn a_listed_port_leads_to_the_mock_and_not_to_a_real_server() {
     let real = LineTarget::open(LineScript::Greet(b"7".to_vec()));
     let settings = format!(r#"{{"what":"{0}","ports":"{0}"}}"#, real.port);
     let (checks, _) = check("watches_counter", "health-check", &settings);
-    assert_eq!((&checks["closed-port"], &checks["noise"]), (&None, &None));
+    assert_eq!((&checks["closed-port"], &checks["echo"]), (&None, &None));
 }
 
 #[test]
