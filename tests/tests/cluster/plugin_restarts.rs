@@ -168,7 +168,9 @@ fn a_second_rollback_does_not_undo_the_repair_of_a_member() {
             eventually(START_DEADLINE, || {
                 let plugin = &node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0];
                 let is_installed = plugin["versions"][0]["manifestSha256"] == stored["manifestSha256"];
-                ensure(is_installed && plugin["rollout"].is_null(), || plugin.to_string())
+                // Without instances, probation does not end.
+                let is_settled = plugin["rollout"].is_null() || plugin["rollout"]["stage"] == "probation";
+                ensure(is_installed && is_settled, || plugin.to_string())
             });
         }
     };
