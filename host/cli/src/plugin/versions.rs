@@ -248,13 +248,10 @@ pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result
         return plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::RollBack);
     };
     match plugin.decide(&WithdrawPluginVersion { plugin: plugin.params(), digest }, Decision::RollBack) {
-        Err(Failure::Request(failure))
-            if failure.error.is_unknown_route() && !failure.error.is_not_found() =>
-        {
-            Err(Failure::failed(
-                "nothing was rolled back: --digest needs a node of 0.7.0 or later; pass one with --server",
-            ))
-        }
+        // An unknown plugin has the same status and code.
+        Err(Failure::Request(failure)) if failure.error.is_unknown_route() => Err(Failure::failed(format!(
+            "{failure}\nNothing was rolled back. If that member runs 0.6.0, pass a newer one with --server."
+        ))),
         result => result,
     }
 }
