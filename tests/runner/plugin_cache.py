@@ -1,4 +1,4 @@
-"""Fills the cache of compiled plugins that all test nodes share."""
+"""Fills the caches of compiled plugins that all test nodes and commands share."""
 
 import json
 import subprocess
@@ -6,7 +6,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError
+from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError, run
 from .timing import wait
 
 # The same directory as in tests/src/node.rs.
@@ -46,3 +46,9 @@ def fill(binary: Path = MUSTER) -> None:
             finally:
                 watchdog.cancel()
                 node.kill()
+
+
+def fill_for_commands() -> None:
+    """Compiles the script interpreter for `probe run`, which has the user's cache instead of a node's."""
+    arguments = ["probe", "run", "SCRIPT", '--settings={"script":"true"}', "--target=127.0.0.1:1", "--deadline=30s"]
+    run(MUSTER, *arguments, env={"XDG_CACHE_HOME": str(CACHE.parent)})

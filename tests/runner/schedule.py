@@ -42,6 +42,7 @@ def prepare(chosen: Sequence[Suite]) -> list[Program]:
         if any(not suite.is_background for suite in chosen):
             timed("build the node", programs.build_node)
             timed("compile the bundled plugins", plugin_cache.fill)
+            timed("compile the script interpreter", plugin_cache.fill_for_commands)
         installed.result()
     names = programs.integration_test_names()
     needed = [name for name in names if any(suites.needs_program(suite, name) for suite in chosen)]
