@@ -177,6 +177,20 @@ tests:
             exp_annotations:
               summary: 12 services have no healthy instance; look for a shared dependency or a wrong check binding
               runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+  - interval: 15s
+    input_series:
+      - series: muster_http_requests_total{instance="a", method="GET", route="/actuator/health/readiness", code="5xx"}
+        values: 0+10x30
+      - series: muster_http_requests_total{instance="b", method="GET", route="/v1/cs/configs", code="5xx"}
+        values: 0+10x30
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: MusterRequestsFail
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: b returns 5xx for more than 5% of HTTP requests
+              runbook: operations/monitoring.html#follow-a-request
   # A new machine has replaced a voter, which is removed after four minutes.
   - interval: 15s
     input_series:

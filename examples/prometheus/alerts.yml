@@ -211,9 +211,10 @@ groups:
           summary: "Health checks on {{ $labels.instance }} start late"
           runbook: operations/outages.html#late-checks
 
+      # A proxy's readiness probes get 503 by design.
       - alert: MusterRequestsFail
         expr: |
-          sum without (method, route, code) (rate(muster_http_requests_total{code="5xx"}[5m]))
+          sum without (method, route, code) (rate(muster_http_requests_total{code="5xx", route!~".*/(actuator|console)/health.*"}[5m]))
             > 0.05 * sum without (method, route, code) (rate(muster_http_requests_total[5m]))
         for: 5m
         labels: {severity: warning}

@@ -77,6 +77,31 @@ fn o016_o017_paths_select_all_instances_a_namespace_or_a_service() {
 }
 
 #[test]
+fn a_service_is_down_once_it_has_lost_all_its_instances() {
+    let node = Node::start();
+    let provider = Grpc::connect(node.grpc()).set_up(SETUP);
+    for service in ["ledger", "orders"] {
+        grpc_register(&provider, service, "127.0.0.1");
+    }
+    register(&node, "serviceName=orders&ip=127.0.0.2&port=1");
+    register(&node, "serviceName=retired&ip=127.0.0.2&port=1");
+    node.delete(format!("{INSTANCE}?serviceName=retired&ip=127.0.0.2&port=1")).ok();
+    let expect_down = |expected: &[&str]| {
+        eventually(secs(60.0), || {
+            let text = node.get("/metrics").body;
+            let down: Vec<_> =
+                text.lines().filter_map(|line| line.strip_prefix("muster_service_down")).collect();
+            ensure(down == expected, || format!("{down:?}"))
+        });
+    };
+    expect_down(&[]);
+    drop(provider);
+    expect_down(&[r#"{namespace="public",group="DEFAULT_GROUP",service="ledger"} 1"#]);
+    register(&node, "serviceName=ledger&ip=127.0.0.3&port=1");
+    expect_down(&[]);
+}
+
+#[test]
 fn o018_metadata_keys_become_distinct_ordinary_labels() {
     let node = crate::common::node();
     let labels = [

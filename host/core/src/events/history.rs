@@ -209,7 +209,7 @@ impl HealthHistory {
     }
 
     /// Returns the instances that were lost, and not replaced afterwards.
-    pub(crate) fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
+    pub fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
         self.losses.iter()
     }
 

@@ -45,7 +45,7 @@ metrics! { CURRENT:
     UNHEALTHY = Gauge "muster_unhealthy_instances" []
         "Instances that are enabled and unhealthy";
     SERVICES_DOWN = Gauge "muster_services_down" []
-        "Services that have enabled instances, but no healthy one";
+        "Services without a healthy instance that have an enabled one, or lost one in the last hour";
     SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
         "Always 1: a service that `muster_services_down` counts; at most 1,000 services";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" []

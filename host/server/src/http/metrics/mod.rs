@@ -28,8 +28,8 @@ use muster_core::naming::{
 };
 use muster_core::rollout::RolloutStage;
 use muster_dns::DnsResponder;
-use muster_events::HookStats;
 use muster_events::http::EventsApi;
+use muster_events::{Events, HookStats};
 use muster_lookup::{LookupHandle, LookupProgress};
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
@@ -44,7 +44,7 @@ use muster_registry::naming::PublishedServices;
 use muster_registry::udp::PushCounters;
 use muster_rollout::{CandidateView, RolloutHandle, RolloutView};
 use muster_wasm::{PluginInfo, PluginState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use text::{Metric, Scrape};
@@ -100,7 +100,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         (naming.counters(), naming.distro_counters(), naming.fact_samples(), naming.source_silence(now))
     });
     let published = naming.published().clone();
-    let measured = tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published)));
+    let events = app.events.events.clone();
+    let measured =
+        tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published, &events)));
     let (naming_counters, measured, durable) =
         tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.collector.durable());
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
@@ -175,25 +177,28 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
 /// Maximum number of series of `muster_service_down`.
 const MAX_NAMED_SERVICES: usize = 1_000;
 
-#[derive(Default)]
 struct HealthCounts {
     unhealthy_instances: usize,
     /// Sorted, so that all members name the same ones.
-    services_down: Vec<ServiceKey>,
+    services_down: BTreeSet<ServiceKey>,
 }
 
 impl HealthCounts {
     /// Visits every instance, so it runs on a blocking thread.
-    fn of(published: &PublishedServices) -> Self {
-        let mut counts = Self::default();
+    fn of(published: &PublishedServices, events: &Events) -> Self {
+        // A service whose providers have all died is empty, and is soon removed. Only its losses remain.
+        let losses: Vec<_> = events.history().losses().filter(|loss| !loss.is_replaced).cloned().collect();
+        let services_down = losses.iter().map(|loss| loss.service.clone()).collect();
+        let mut counts = Self { unhealthy_instances: 0, services_down };
         for service in published.all() {
             let summary = service.snapshot.summary(Protection::Off);
             counts.unhealthy_instances += summary.unhealthy();
             if summary.status == ServiceStatus::Down {
-                counts.services_down.push(service.snapshot.key.clone());
+                counts.services_down.insert(service.snapshot.key.clone());
+            } else if summary.status != ServiceStatus::Empty {
+                counts.services_down.remove(&service.snapshot.key);
             }
         }
-        counts.services_down.sort_unstable();
         counts
     }
 
