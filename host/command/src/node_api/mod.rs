@@ -104,8 +104,7 @@ impl NodeClient {
         }
         warn(format!(
             "no response yet; a node compiles the plugin {plugin} at its first use, which is slow on a busy \
-             machine. Waiting up to {} s",
-            TIMEOUT.as_secs()
+             machine. If the request times out, repeat the command"
         ));
         response.await
     }
