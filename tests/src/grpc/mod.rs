@@ -85,6 +85,8 @@ pub struct Grpc {
     shared: Arc<ConnectionState>,
     task: tokio::task::JoinHandle<()>,
     pings: Mutex<Option<h2::PingPong>>,
+    /// The address that it says it has dialled.
+    authority: String,
     /// Local address of the connection.
     pub local: SocketAddr,
 }
@@ -114,7 +116,7 @@ impl Grpc {
             let stream = TcpStream::connect(to).await?;
             stream.set_nodelay(true)?;
             let local = stream.local_addr()?;
-            Self::handshake(stream, local).await
+            Self::handshake(stream, local, to).await
         })
     }
 
@@ -122,7 +124,7 @@ impl Grpc {
     ///
     /// # Errors
     /// Fails if the peer does not speak HTTP/2.
-    pub async fn handshake<I>(io: I, local: SocketAddr) -> io::Result<Self>
+    pub async fn handshake<I>(io: I, local: SocketAddr, to: SocketAddr) -> io::Result<Self>
     where
         I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -139,7 +141,7 @@ impl Grpc {
             let _ = connection.await;
             watcher.closed.store(true, Ordering::Relaxed);
         });
-        Ok(Self { sender, shared, task, pings, local })
+        Ok(Self { sender, shared, task, pings, authority: to.to_string(), local })
     }
 
     /// Sends bytes as one message to a method and returns the response message.
@@ -156,7 +158,7 @@ impl Grpc {
     /// Returns the server's error status.
     pub fn send_frame(&self, path: &str, bytes: Bytes) -> Result<Vec<u8>, GrpcError> {
         let mut sender = self.sender.clone();
-        let request = request(path);
+        let request = request(&self.authority, path);
         wait(async move {
             sender = sender.ready().await.map_err(GrpcError::transport)?;
             let (response, mut send_stream) =
@@ -238,7 +240,7 @@ impl Grpc {
     /// Opens the stream and never reads it. Its window fills up.
     #[track_caller]
     pub fn open_unread(&self) -> h2::client::ResponseFuture {
-        wait(open_stream(self.sender.clone(), &self.shared))
+        wait(open_stream(self.sender.clone(), &self.authority, &self.shared))
     }
 
     /// Sends a message on the stream.
@@ -249,13 +251,19 @@ impl Grpc {
     /// Opens the stream, sends `setup` and waits until the connection is registered.
     #[track_caller]
     pub fn set_up(self, setup: &str) -> Self {
-        self.set_up_as("", setup)
+        self.send_setup("", setup)
     }
 
-    /// Like [`Grpc::set_up`], for a client that states the address `ip`. It does not say which port it dialled, so a node that
+    /// Like [`Grpc::set_up`], for a client that states the address `ip`. It names another server, so a node that
     /// trusts loopback takes it for a client behind a proxy.
     #[track_caller]
-    pub fn set_up_as(self, ip: &str, setup: &str) -> Self {
+    pub fn set_up_as(mut self, ip: &str, setup: &str) -> Self {
+        self.authority = "proxy.test:9848".to_owned();
+        self.send_setup(ip, setup)
+    }
+
+    #[track_caller]
+    fn send_setup(self, ip: &str, setup: &str) -> Self {
         let mut payload = Payload::new("ConnectionSetupRequest", setup);
         payload.metadata.get_or_insert_default().client_ip = ip.into();
         self.open();
@@ -349,10 +357,14 @@ impl Grpc {
     }
 }
 
-async fn open_stream(mut sender: SendRequest<Bytes>, shared: &ConnectionState) -> h2::client::ResponseFuture {
+async fn open_stream(
+    mut sender: SendRequest<Bytes>,
+    authority: &str,
+    shared: &ConnectionState,
+) -> h2::client::ResponseFuture {
     sender = sender.ready().await.expect("the transport is open");
     let (response, send_stream) =
-        sender.send_request(request("/BiRequestStream/requestBiStream"), false).expect("a stream");
+        sender.send_request(request(authority, "/BiRequestStream/requestBiStream"), false).expect("a stream");
     *shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(send_stream);
     response
 }

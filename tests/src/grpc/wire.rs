@@ -28,8 +28,8 @@ pub fn frame(message: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-pub(super) fn request(path: &str) -> http::Request<()> {
-    let request = http::Request::post(format!("http://localhost{path}"));
+pub(super) fn request(authority: &str, path: &str) -> http::Request<()> {
+    let request = http::Request::post(format!("http://{authority}{path}"));
     let request = request.header("content-type", "application/grpc").header("te", "trailers");
     request.body(()).expect("a request")
 }

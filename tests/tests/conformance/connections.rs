@@ -86,6 +86,7 @@ fn grpc_from(host: u8, node: &Node) -> Grpc {
     let stream = connect_from(host, node.grpc());
     stream.set_nonblocking(true).expect("a socket");
     let local = stream.local_addr().expect("an address");
-    let client = wait(async { Grpc::handshake(tokio::net::TcpStream::from_std(stream)?, local).await });
+    let client =
+        wait(async { Grpc::handshake(tokio::net::TcpStream::from_std(stream)?, local, node.grpc()).await });
     client.expect("HTTP/2").set_up(SETUP)
 }

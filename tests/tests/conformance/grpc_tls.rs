@@ -22,7 +22,7 @@ fn try_tls(to: SocketAddr, config: ClientConfig) -> io::Result<Grpc> {
         let stream = tokio::net::TcpStream::connect(to).await?;
         let local = stream.local_addr()?;
         let name = ServerName::try_from("localhost").expect("a name");
-        Grpc::handshake(connector.connect(name, stream).await?, local).await
+        Grpc::handshake(connector.connect(name, stream).await?, local, to).await
     })?;
     client.try_call("ServerCheckRequest", "{}").map_err(|refused| io::Error::other(refused.message))?;
     Ok(client)

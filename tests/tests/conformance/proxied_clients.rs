@@ -74,7 +74,8 @@ fn filters_tell_the_clients_of_a_proxy_apart() {
 fn instances_outlast_their_proxy_but_not_their_client() {
     let node = Node::with(Config::new().text("naming", "reconnect-grace", "180s"));
     let provider = |ip: &str| {
-        let client = connect(&node, ip);
+        // An SDK that cannot find its own address states none.
+        let client = connect(&node, if ip == "127.0.0.7" { "" } else { ip });
         grpc_register(&client, "orders", ip);
         client
     };

@@ -166,10 +166,9 @@ impl GrpcServer {
             connection.close.cancel();
             return;
         }
-        if connection.is_from_proxy.load(Ordering::Relaxed)
-            && let Some(stated_ip) =
-                payload.metadata.as_ref().and_then(|metadata| parse_address(metadata.client_ip.as_bytes()))
-        {
+        if connection.is_from_proxy.load(Ordering::Relaxed) {
+            let stated_ip =
+                payload.metadata.as_ref().and_then(|metadata| parse_address(metadata.client_ip.as_bytes()));
             connection.set_relayed(self.proxies.add(connection.remote.ip()), stated_ip);
         }
         let label = |name: &str| setup.labels.get(name).unwrap_or_default();

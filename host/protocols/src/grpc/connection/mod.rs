@@ -151,10 +151,12 @@ impl Connection {
         self.stated_ip.get().is_none().then(|| self.remote.port())
     }
 
-    /// Records that a trusted proxy relays this connection for the client at `stated_ip`.
-    pub(super) fn set_relayed(&self, relayed: RelayedConnection, stated_ip: IpAddr) {
-        self.stated_ip.get_or_init(|| stated_ip.to_string().into());
-        self.session.set_stated_address(stated_ip);
+    /// Records that a trusted proxy relays this connection. A client may state a host name, or nothing.
+    pub(super) fn set_relayed(&self, relayed: RelayedConnection, stated_ip: Option<IpAddr>) {
+        if let Some(stated_ip) = stated_ip {
+            self.stated_ip.get_or_init(|| stated_ip.to_string().into());
+            self.session.set_stated_address(stated_ip);
+        }
         *self.relayed.lock() = Some(relayed);
     }
 
