@@ -1,9 +1,11 @@
 //! Rollout state of one plugin: its candidate, preparation steps and statistics.
 
 use crate::call_log::CallLog;
+use crate::cases;
 use crate::comparison::REFUSAL;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::package::VersionOrigin;
+use crate::preparation::PreparationStep;
 use crate::status::{CandidateView, RollbackRecord};
 use crate::trial::VersionTrial;
 use muster_core::Millis;
@@ -69,6 +71,16 @@ pub(crate) enum RolloutScope {
     CatchUp(u64),
 }
 
+/// The comparison of a health check on the faults at each step of a probe, which needs a passing recording.
+#[derive(Debug)]
+pub(crate) enum StepFaults {
+    /// This log had no passing probe at validation.
+    Deferred(Arc<CallLog>),
+    Comparing,
+    /// Compared, or not applicable.
+    Settled,
+}
+
 /// A version that is being rolled out.
 #[derive(Debug)]
 pub(crate) struct LocalCandidate {
@@ -86,6 +98,7 @@ pub(crate) struct LocalCandidate {
     pub(crate) targets: Option<ProbedTargets>,
     /// The real calls of a validator.
     pub(crate) validations: Option<Arc<CallLog>>,
+    pub(crate) step_faults: StepFaults,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
@@ -110,8 +123,20 @@ impl LocalCandidate {
             |log: &Arc<CallLog>| log.all().iter().all(|call| call.kind.outcome != Outcome::Failed);
         let awaits_refusal =
             !self.decisions.accepts_differences() && self.validations.iter().any(has_no_refusal);
+        let awaits_step_faults = match &self.step_faults {
+            StepFaults::Deferred(log) => self.trial.is_some() && log.expects_pass(),
+            StepFaults::Comparing => true,
+            StepFaults::Settled => false,
+        };
         let (test_cases, test_differences) = self.tests;
-        RolloutStats { test_cases, test_differences, probe_cycle, awaits_refusal, ..calls }
+        RolloutStats {
+            test_cases,
+            test_differences,
+            probe_cycle,
+            awaits_refusal,
+            awaits_step_faults,
+            ..calls
+        }
     }
 
     /// Returns the decisions about it, including those that follow from its scope.
@@ -129,8 +154,21 @@ impl LocalCandidate {
         }
     }
 
-    pub(crate) fn set_comparison(&mut self, comparison: &Comparison) {
-        self.tests = (comparison.cases, comparison.differences.len() as u64);
+    /// Returns the deferred comparison, once a passing probe is recorded.
+    pub(crate) fn begin_step_faults(&mut self) -> Option<PreparationStep> {
+        let StepFaults::Deferred(log) = &self.step_faults else { return None };
+        let trial = self.trial.as_ref()?;
+        let cases = cases::passing(&log.all());
+        if cases.is_empty() {
+            return None;
+        }
+        self.step_faults = StepFaults::Comparing;
+        Some(PreparationStep::Compare(trial.candidate.clone(), trial.baseline.clone(), cases))
+    }
+
+    pub(crate) fn add_comparison(&mut self, comparison: &Comparison) {
+        self.tests.0 += comparison.cases;
+        self.tests.1 += comparison.differences.len() as u64;
         merge_differences(&mut self.differences, &comparison.differences);
         if let Some(log) =
             self.validations.as_ref().filter(|_| comparison.unseen.iter().any(|call| call == REFUSAL))

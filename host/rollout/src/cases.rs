@@ -2,6 +2,7 @@
 //! have occurred yet.
 
 use crate::call_input::CallInput;
+use crate::call_log::KeptCall;
 use crate::call_result::{CallResult, Origin};
 use crate::registry::RolloutRegistry;
 use crate::validation::PluginUsers;
@@ -84,6 +85,19 @@ pub(crate) async fn collect(
     }
     cases.append(&mut kept);
     cases
+}
+
+/// Returns the cases of the recorded calls that passed.
+pub(crate) fn passing(calls: &[Arc<KeptCall>]) -> Vec<Case> {
+    calls
+        .iter()
+        .filter(|call| call.kind.outcome == Outcome::Passed)
+        .map(|call| Case {
+            origin: Origin::Recorded,
+            settings: call.settings.clone(),
+            input: call.input.clone(),
+        })
+        .collect()
 }
 
 pub(crate) fn is_replayable(version: &PluginVersion) -> bool {

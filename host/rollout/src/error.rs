@@ -56,15 +56,17 @@ pub enum RolloutError {
     },
     /// A rollback may mean several versions.
     #[error(
-        "{name} was not rolled back: several versions may be meant. See `muster plugin status {name} \
-         --cluster`, and pass one of these with --digest: {}",
-        digests.join(", ")
+        "nothing was rolled back: {}several versions of {name} may be meant: {}",
+        if *have_all_reported { "" } else { "a member does not respond, and " },
+        choices.join("; ")
     )]
     AmbiguousVersion {
         /// Plugin name.
         name: String,
-        /// The versions.
-        digests: Vec<String>,
+        /// Each version with its role and its command.
+        choices: Vec<String>,
+        /// Whether the versions of every member are known.
+        have_all_reported: bool,
     },
     /// The version to withdraw has a successor.
     #[error("{name} was not rolled back: another version is being rolled out; roll that one back first")]
@@ -80,8 +82,8 @@ pub enum RolloutError {
     },
     /// Some members may still use the withdrawn version.
     #[error(
-        "the rollback of {name} is unfinished. Only these members may still use the version: {}. Once that \
-         is fixed, run `muster plugin rollback {name} --digest {digest}`",
+        "the rollback of {name} is unfinished: {outcome}. These members may still use that version: {}. To \
+         withdraw it there, fix the cause and run `muster plugin rollback {name} --digest {digest}`",
         by_cause(remaining)
     )]
     RollbackUnfinished {
@@ -89,6 +91,8 @@ pub enum RolloutError {
         name: String,
         /// The version.
         digest: String,
+        /// What has happened on the other members.
+        outcome: String,
         /// Each member with its cause.
         remaining: Vec<(String, String)>,
     },

@@ -1,6 +1,6 @@
 //! The slow steps that prepare a candidate outside the rollout task: fetch, verify, compile and validate.
 
-use crate::cases;
+use crate::cases::{self, Case};
 use crate::comparison::{Comparer, test_first_check};
 use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
@@ -29,6 +29,8 @@ pub(crate) enum PreparationStep {
     Compile(Arc<PluginPackage>),
     /// The candidate, the active version and the plugin's users.
     Validate(PluginVersion, Option<PluginVersion>, PluginUsers),
+    /// The candidate, the version that it replaces, and cases that were recorded after its validation.
+    Compare(PluginVersion, PluginVersion, Vec<Case>),
     /// Only validates the settings, for a version that the cluster has activated already.
     CatchUp(PluginVersion, PluginUsers),
     /// Finds out whether a version has passed its probation on another member.
@@ -85,6 +87,10 @@ impl PreparationStep {
                     if users.has_instances { Some(registry.probed_targets(&name).await) } else { None };
                 Ok(StepOutput::Validated(Some(comparison), targets))
             }
+            Self::Compare(version, active, cases) => {
+                let comparer = Comparer { active: &active, candidate: &version, secrets: &secrets };
+                comparer.compare(cases).await.map(StepOutput::Compared)
+            }
             Self::CatchUp(version, users) => {
                 users.validate_settings(&version, &secrets).await?;
                 Ok(StepOutput::Validated(None, None))
@@ -128,6 +134,7 @@ pub(crate) enum StepOutput {
     Compiled(PluginVersion),
     /// The comparison with the active version, and this node's targets if the candidate goes through shadow.
     Validated(Option<Comparison>, Option<ProbedTargets>),
+    Compared(Comparison),
     PassedElsewhere(bool),
 }
 

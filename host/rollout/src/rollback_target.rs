@@ -1,6 +1,6 @@
 //! Selects the version that a rollback withdraws, from the members' reports on one plugin.
 
-use muster_api::plugins::{PluginHistoryEntry, PluginVersion, PluginVersions};
+use muster_api::plugins::{PluginHistoryEntry, PluginVersion, PluginVersionState, PluginVersions};
 use muster_core::rollout::PluginDigests;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -36,6 +36,28 @@ impl RollbackTarget {
         member.in_use().any(|version| version.has_digests(&self.component, &self.manifest))
     }
 
+    /// Returns its name and role on `members`, such as `version 1.2.0 (active)`.
+    pub(crate) fn describe(&self, members: &[&PluginVersions]) -> String {
+        let is_this = |version: &&PluginVersion| version.has_digests(&self.component, &self.manifest);
+        let current = members.iter().flat_map(|member| &member.versions).filter(is_this);
+        let former = members
+            .iter()
+            .flat_map(|member| &member.former)
+            .filter(|one| one.sha256 == self.component && one.manifest_sha256 == self.manifest);
+        let mut names = current.map(|one| &one.version).chain(former.map(|one| &one.version));
+        let name = names.find_map(Option::as_deref).unwrap_or("without a name");
+        let in_use = members.iter().copied().flat_map(PluginVersions::in_use).find(is_this);
+        let role = match in_use.map(|version| &version.state) {
+            Some(PluginVersionState::Active | PluginVersionState::Quarantined) => "active",
+            Some(_) => "candidate",
+            None if members.iter().any(|member| last_withdrawn(member).as_ref() == Some(self)) => {
+                "already withdrawn"
+            }
+            None => "not in use",
+        };
+        format!("version {name} ({role})")
+    }
+
     /// Returns whether `member` has a successor of this version, as its candidate or active.
     fn is_superseded_on(&self, member: &PluginVersions) -> bool {
         let is_previous = member.previous.as_ref() == Some(&self.component)
@@ -57,18 +79,18 @@ pub(crate) fn by_digest(members: &[&PluginVersions], digest: &str) -> BTreeSet<R
 
 /// Returns the versions that a rollback without a digest may mean, whichever member is asked.
 ///
-/// A member that has not reported may have missed the last rollback. That one is then repeated, so that a
-/// retry does not take the others back by a further version.
+/// A member that has not reported may have missed the last rollback. The operator may then mean to finish
+/// that one, or to go back by a further version, so both are returned.
 pub(crate) fn by_default(members: &[&PluginVersions], have_all_reported: bool) -> BTreeSet<RollbackTarget> {
-    let withdrawn: BTreeSet<_> = members.iter().copied().filter_map(last_withdrawn).collect();
-    if !have_all_reported && !withdrawn.is_empty() {
-        return withdrawn;
-    }
     let all: BTreeSet<_> = members.iter().copied().filter_map(newest).collect();
     let mut latest = all.clone();
     latest.retain(|version| !members.iter().any(|member| version.is_superseded_on(member)));
     // Members may have got the same versions in opposite orders.
-    if latest.is_empty() { all } else { latest }
+    let mut meant = if latest.is_empty() { all } else { latest };
+    if !have_all_reported {
+        meant.extend(members.iter().copied().filter_map(last_withdrawn));
+    }
+    meant
 }
 
 fn newest(member: &PluginVersions) -> Option<RollbackTarget> {
@@ -143,9 +165,9 @@ mod tests {
     }
 
     #[test]
-    fn the_last_rollback_is_repeated_while_a_member_may_have_missed_it() {
+    fn the_default_is_ambiguous_while_a_member_may_have_missed_the_last_rollback() {
         let done = member(&[(2, "active"), (3, "withdrawn"), (1, "previous")]);
-        assert_eq!(numbers(by_default(&[&done], false)), "3");
+        assert_eq!(numbers(by_default(&[&done], false)), "23");
         assert_eq!(numbers(by_default(&[&done], true)), "2");
         let upgraded = member(&[(4, "active"), (3, "withdrawn"), (2, "previous")]);
         assert_eq!(numbers(by_default(&[&upgraded], false)), "4");

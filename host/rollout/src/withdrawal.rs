@@ -37,12 +37,13 @@ impl RolloutHandle {
     }
 
     /// Withdraws `target` wherever it is in use. `reports` says for each member that has reported its
-    /// versions whether it uses `target`.
+    /// versions whether it uses `target`. `version` describes `target`.
     pub(crate) async fn withdraw_everywhere(
         &self,
         peers: &MemberClient,
         identity: PluginIdentity,
         target: RollbackTarget,
+        version: &str,
         reports: &[(&str, bool)],
     ) -> Result<(), RolloutError> {
         let actor = AuditContext::current().map(|audit| audit.actor().clone());
@@ -69,6 +70,11 @@ impl RolloutHandle {
         if !has_changed && missing.is_empty() {
             return Err(RolloutError::RollbackRefused { remaining });
         }
-        Err(RolloutError::RollbackUnfinished { name, digest: target.to_string(), remaining })
+        let outcome = if has_changed {
+            format!("what was {version} is now withdrawn on some members")
+        } else {
+            format!("the members that responded rolled nothing back for {version}")
+        };
+        Err(RolloutError::RollbackUnfinished { name, digest: target.to_string(), outcome, remaining })
     }
 }

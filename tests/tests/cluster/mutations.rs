@@ -197,7 +197,7 @@ fn check_that_no_longer_saves_its_state_is_stopped() {
 /// The target is always healthy, so only simulated faults can show the defects.
 #[test]
 fn wrong_handling_of_a_later_step_is_stopped_and_a_retry_is_not() {
-    let greeter = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    let greeter = TcpListener::bind("127.0.0.1:0").expect("a port");
     let monitor = HttpTarget::open(200);
     monitor.set_body("7");
     let manifest = CHECK.replace("dial", "ports = \"ports\"\ndial");
@@ -206,11 +206,20 @@ fn wrong_handling_of_a_later_step_is_stopped_and_a_retry_is_not() {
     let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     let checker = encode(&json!({"type": "guest", "ports": monitor.port.to_string()}).to_string());
     site.node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={checker}")).ok();
-    register(&site.node, &target(greeter.port), json!({}));
-    eventually(TIMEOUT, || {
-        let status = site.status();
-        ensure(status["recorded"].to_string().contains("passed"), || status.to_string())
+    // The first probe gets no greeting until the candidate is in shadow, so validation has no recording.
+    register(&site.node, &target(greeter.local_addr().expect("an address").port()), json!({}));
+    let early = site.install(component("asks_two_ports:any-status"));
+    site.wait(&early, &["shadow"]);
+    std::thread::spawn(move || {
+        for mut stream in greeter.incoming().flatten() {
+            // The node may have stopped.
+            let _ = stream.write_all(b"well");
+        }
     });
+    let (state, status) = site.wait(&early, &["active", "paused", "failed"]);
+    assert_eq!(state, "paused", "{status:#}");
+    assert_eq!(status["rollout"]["differences"][0]["fault"], "status-500@3", "{status:#}");
+    site.command("rollback");
     for (defect, fault) in [("any-status", "status-500@3"), ("optional-port", "refuses@3")] {
         let status = site.assert_stopped(&format!("asks_two_ports:{defect}"), defect, false, || ());
         assert_eq!(status["rollout"]["differences"][0]["fault"], fault, "{status:#}");

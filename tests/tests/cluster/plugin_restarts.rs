@@ -137,13 +137,16 @@ fn check_one_rollback_reaches_both(cluster: &mut Cluster, other: &str) {
     let digest = output.split("--digest ").nth(1).and_then(|rest| rest.split('`').next()).expect("a digest");
     let first = manifest(cluster.node(0));
     assert_ne!(first, second);
-    roll_back(cluster.node(0), &[], 1, digest);
+    let choices = roll_back(cluster.node(0), &[], 1, "nothing was rolled back");
+    let finish = format!("(already withdrawn), run `muster plugin rollback guest --digest {digest}`");
+    assert!(choices.contains(&finish) && choices.contains("(active), run"), "{choices}");
+    roll_back(cluster.node(0), &["--digest", digest], 1, "rolled nothing back");
 
     cluster.revive(1);
     cluster.all().for_each(wait_writable);
     assert_eq!(manifest(cluster.node(1)), second);
-    roll_back(cluster.node(0), &[], 0, "rolled back");
-    roll_back(cluster.node(0), &["--digest", digest], 0, "rolled back");
+    roll_back(cluster.node(0), &[], 0, "Withdrawn: ");
+    roll_back(cluster.node(0), &["--digest", digest], 0, "Nothing was rolled back");
     roll_back(cluster.node(0), &["--digest", "0000000"], 1, "no known version");
     roll_back(cluster.node(0), &[], 1, "no previous version");
     assert!(cluster.all().all(|node| manifest(node) == first));

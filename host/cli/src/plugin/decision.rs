@@ -86,7 +86,7 @@ fn is_replicated(members: &[MemberPlugins]) -> bool {
     members.iter().any(|member| member.local_rollout == Some(false))
 }
 
-async fn read_members(
+pub(super) async fn read_members(
     server: &NodeClient,
     name: &str,
     kind: Option<&str>,
@@ -119,6 +119,33 @@ fn has_candidate(plugin: &PluginVersions) -> bool {
 
 fn is_accepted(plugin: &PluginVersions) -> bool {
     plugin.rollout.as_ref().is_some_and(|rollout| rollout.accepted)
+}
+
+/// Says what a rollback has withdrawn, and what is in use now. `before` is empty if it is not known.
+pub(super) fn rollback_summary(before: &[MemberPlugins], after: &[MemberPlugins]) -> String {
+    let mut gone = BTreeSet::new();
+    let mut is_known = true;
+    for member in after.iter().filter(|member| member.plugins.is_some()) {
+        let earlier =
+            before.iter().find(|one| one.member == member.member).and_then(|one| one.plugins.as_deref());
+        is_known &= earlier.is_some();
+        for old in earlier.unwrap_or_default().iter().flat_map(PluginVersions::in_use) {
+            let mut in_use = plugins(member).iter().flat_map(PluginVersions::in_use);
+            if !in_use.any(|new| new.sha256 == old.sha256 && new.manifest_sha256 == old.manifest_sha256) {
+                gone.insert(format!("{} {:.12}", old.version.as_deref().unwrap_or("version"), old.sha256));
+            }
+        }
+    }
+    let change = match (gone.is_empty(), is_known) {
+        (false, _) => format!("Withdrawn: {}", Vec::from_iter(gone).join(", ")),
+        (true, true) => "Nothing was rolled back: the versions in use are unchanged".to_owned(),
+        (true, false) => "It is not known whether this command withdrew a version".to_owned(),
+    };
+    format!("{change}.\n{}", in_use_now(after))
+}
+
+pub(super) fn in_use_now(members: &[MemberPlugins]) -> String {
+    format!("In use now:\n{}", describe(members))
 }
 
 /// Lists the members by their versions.

@@ -4,7 +4,7 @@
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
-use super::decision::{Decision, withdrawn};
+use super::decision::{Decision, in_use_now, read_members, rollback_summary, withdrawn};
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
@@ -12,9 +12,9 @@ use crate::output::OutputArgs;
 use muster_api::Route;
 use muster_api::common::Verbatim;
 use muster_api::plugins::{
-    AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, PluginParams,
-    PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin, QuarantinePlugin,
-    RollBackPlugin, WithdrawPluginVersion,
+    AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, MemberPlugins,
+    PluginParams, PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin,
+    QuarantinePlugin, RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_rollout::PluginPackage;
 use std::path::PathBuf;
@@ -102,15 +102,38 @@ impl PluginNameArgs {
     fn decide(&self, command: &impl Route, decision: Decision) -> Result<u8, Failure> {
         runtime()?.block_on(async {
             self.server.call(command).await?;
-            let mut members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
-            if matches!(decision, Decision::RollBack) {
-                // The responding member may never have had the version.
-                members.sort_by_key(|one| availability::plugins(one).iter().find_map(withdrawn).is_none());
-            }
-            self.print(
-                members.iter().map(availability::plugins).find(|all| !all.is_empty()).unwrap_or_default(),
-            )
+            let members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
+            self.print_first(&members)
         })
+    }
+
+    /// Sends a rollback, and says what it has changed.
+    fn roll_back(&self, command: &impl Route) -> Result<u8, Failure> {
+        let kind = self.kind.as_deref();
+        runtime()?.block_on(async {
+            // A status that cannot be read must not prevent a rollback.
+            let before = read_members(&self.server, &self.name, kind).await.unwrap_or_default();
+            let result = self.server.call(command).await;
+            if result.is_err()
+                && before.iter().any(|one| !availability::plugins(one).is_empty())
+                && let Ok(after) = read_members(&self.server, &self.name, kind).await
+            {
+                print_line(&in_use_now(&after));
+            }
+            result?;
+            let mut members = Decision::RollBack.confirm(&self.server, &self.name, kind).await?;
+            let summary = rollback_summary(&before, &members);
+            // The responding member may never have had the version.
+            members.sort_by_key(|one| availability::plugins(one).iter().find_map(withdrawn).is_none());
+            let code = self.print_first(&members)?;
+            print_line(&summary);
+            Ok(code)
+        })
+    }
+
+    /// Prints the status on the first member that has the plugin.
+    fn print_first(&self, members: &[MemberPlugins]) -> Result<u8, Failure> {
+        self.print(members.iter().map(availability::plugins).find(|all| !all.is_empty()).unwrap_or_default())
     }
 
     /// Sends a command that is always replicated, and prints the plugin's resulting status.
@@ -245,9 +268,9 @@ pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Fa
 
 pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result<u8, Failure> {
     let Some(digest) = digest.clone() else {
-        return plugin.decide(&RollBackPlugin { plugin: plugin.params() }, Decision::RollBack);
+        return plugin.roll_back(&RollBackPlugin { plugin: plugin.params() });
     };
-    match plugin.decide(&WithdrawPluginVersion { plugin: plugin.params(), digest }, Decision::RollBack) {
+    match plugin.roll_back(&WithdrawPluginVersion { plugin: plugin.params(), digest }) {
         // An unknown plugin has the same status and code.
         Err(Failure::Request(failure)) if failure.error.is_unknown_route() => Err(Failure::failed(format!(
             "{failure}\nNothing was rolled back. If that member runs 0.6.0, pass a newer one with --server."

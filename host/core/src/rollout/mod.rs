@@ -297,10 +297,10 @@ impl Rollout {
         let has_elapsed = now.since(self.entered_at) >= self.min_duration(decisions);
         let has_runs = progress >= self.limits.requirements(self.stage).0;
         let awaits_targets = self.awaits_targets(now, stats);
-        let has_evidence = has_runs && !awaits_targets && !stats.awaits_refusal;
+        let has_evidence = has_runs && !awaits_targets && !stats.awaits_refusal && !stats.awaits_step_faults;
         let is_complete = has_elapsed && has_evidence && !self.has_suspicion(stats, decisions);
         let is_unused = has_elapsed && progress == 0 && stats.probe_cycle == Some(Millis(0));
-        self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets;
+        self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets && !stats.awaits_step_faults;
         // A member that does not get the necessary calls would wait forever, so it relies on the others.
         let cannot_judge = stats.runs() == 0 || stats.awaits_refusal;
         let has_passed_elsewhere = has_elapsed && decisions.passed_elsewhere && cannot_judge;

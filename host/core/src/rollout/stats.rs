@@ -50,6 +50,8 @@ pub struct RolloutStats {
     /// Whether a validator in probation is yet to meet a content with errors.
     /// One that checks nothing agrees on all others.
     pub awaits_refusal: bool,
+    /// Whether the first passing probe of a check is being recorded, or compared with its steps broken.
+    pub awaits_step_faults: bool,
     /// For a health check: the longest interval of this node's targets, or zero if it has none.
     pub probe_cycle: Option<Millis>,
 }

@@ -25,6 +25,8 @@ const MAX_INPUT_BYTES: usize = 256 << 10;
 const MIN_AGE: Duration = Duration::from_secs(600);
 /// Delay before a call that was claimed but not kept can be claimed again. It doubles up to [`MIN_AGE`].
 const FIRST_RETRY: Duration = Duration::from_secs(2);
+/// Longest time that a rollout waits for a claimed call, which may never be kept.
+const RECORDING_TIME: Duration = Duration::from_secs(10);
 
 /// A kind of result that has no call yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,6 +134,15 @@ impl CallLog {
         let mut all: Vec<_> = self.slots.lock().iter().filter_map(|slot| slot.call.clone()).collect();
         all.sort_by_key(|call| call.kind.outcome);
         all
+    }
+
+    /// Returns whether a passing call is kept, or the first attempt to record one is under way.
+    pub(crate) fn expects_pass(&self) -> bool {
+        self.slots.lock().iter().any(|slot| {
+            let is_recording =
+                slot.retry_after == Some(FIRST_RETRY) && slot.claimed_at.elapsed() < RECORDING_TIME;
+            slot.kind.outcome == Outcome::Passed && (slot.call.is_some() || is_recording)
+        })
     }
 
     /// Returns the calls that may be written to disk.

@@ -175,7 +175,8 @@ async fn roll_back_version(
         .iter()
         .map(|one| (one.member.as_str(), one.value.iter().any(|plugin| target.is_used_by(plugin))))
         .collect();
-    let result = rollouts.withdraw_everywhere(peers, identity, target, &reports).await;
+    let version = target.describe(&all.iter().collect::<Vec<_>>());
+    let result = rollouts.withdraw_everywhere(peers, identity, target, &version, &reports).await;
     if let Err(RolloutError::RollbackUnfinished { name, digest, .. }) = &result {
         audit_unfinished(call.app, name, digest).await;
     }
@@ -209,10 +210,13 @@ fn select_target(
     match found.len() {
         0 if digest.is_some() => Err(RolloutError::UnknownDigest { name }),
         0 | 1 => Ok(found.pop_first()),
-        _ => Err(RolloutError::AmbiguousVersion {
-            name,
-            digests: found.iter().map(ToString::to_string).collect(),
-        }),
+        _ => {
+            let choice = |one: &RollbackTarget| {
+                format!("for {}, run `muster plugin rollback {name} --digest {one}`", one.describe(&members))
+            };
+            let choices = found.iter().map(choice).collect();
+            Err(RolloutError::AmbiguousVersion { name, choices, have_all_reported })
+        }
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::{RolloutContext, RolloutTask};
 use crate::RolloutError;
-use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::candidate::{LocalCandidate, RolloutScope, StepFaults};
+use crate::cases;
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
@@ -78,6 +79,7 @@ impl RolloutTask {
             tests: (0, 0),
             targets: None,
             validations: (identity.0 == PluginKind::ConfigValidator).then_some(calls),
+            step_faults: StepFaults::Settled,
             files_missing: false,
             rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
             version: None,
@@ -145,6 +147,7 @@ impl RolloutTask {
                 } else if matches!(scope, RolloutScope::CatchUp(_)) {
                     Ok(Some(PreparationStep::CatchUp(version, users)))
                 } else {
+                    self.defer_step_faults(&identity, &version, &users);
                     let approval = self.check_upgrade(&identity, &version, &digests);
                     let step = PreparationStep::Validate(version, self.incumbent(&identity), users);
                     approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
@@ -153,13 +156,18 @@ impl RolloutTask {
             Ok(StepOutput::Validated(comparison, targets)) => {
                 candidate.rollout.validated(now, targets.is_some());
                 candidate.targets = targets;
-                comparison.iter().for_each(|comparison| candidate.set_comparison(comparison));
+                comparison.iter().for_each(|comparison| candidate.add_comparison(comparison));
                 let differing = unreviewed.filter(|_| !candidate.differences.is_empty());
                 candidate.scope = differing.map_or(candidate.scope, RolloutScope::Cluster);
                 self.record(&identity, HistoryEvent::Validated(comparison));
                 if differing.is_some() {
                     return self.fail(&identity, RollbackReason::Mismatch).await;
                 }
+                Ok(None)
+            }
+            Ok(StepOutput::Compared(comparison)) => {
+                candidate.step_faults = StepFaults::Settled;
+                candidate.add_comparison(&comparison);
                 Ok(None)
             }
             Ok(StepOutput::PassedElsewhere(false)) => return self.watch_members(&identity),
@@ -174,6 +182,17 @@ impl RolloutTask {
             Err(message) => self.fail(&identity, RollbackReason::Rejected(message)).await,
         }
         self.reconcile(&identity).await;
+    }
+
+    /// Defers the faults of single steps if the validation of a health check has no passing probe to break.
+    fn defer_step_faults(&mut self, identity: &PluginIdentity, version: &PluginVersion, users: &PluginUsers) {
+        let is_deferred = cases::is_replayable(version)
+            && self.incumbent(identity).as_ref().is_some_and(cases::is_replayable)
+            && cases::passing(&users.calls).is_empty();
+        let log = self.shared.0.trials.keep_calls(identity);
+        if is_deferred && let Some(candidate) = self.candidate(identity) {
+            candidate.step_faults = StepFaults::Deferred(log);
+        }
     }
 
     /// Checks that a version requests no more than the active one, unless an operator approved it.

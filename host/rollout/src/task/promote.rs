@@ -2,7 +2,7 @@
 
 use super::RolloutTask;
 use super::cluster::RolloutProposal;
-use crate::candidate::RolloutScope;
+use crate::candidate::{LocalCandidate, RolloutScope};
 use crate::plugins::PluginIdentity;
 use crate::trial::VersionTrial;
 use muster_core::rollout::{PluginOp, RolloutStage, RolloutStep, merge_differences};
@@ -26,6 +26,9 @@ impl RolloutTask {
     /// Takes all steps that the candidate's statistics and the decisions about it allow.
     pub(crate) async fn advance(&mut self, identity: &PluginIdentity) {
         let now = self.context.clock.now();
+        if let Some(step) = self.candidate(identity).and_then(LocalCandidate::begin_step_faults) {
+            self.queue_step(identity.clone(), step);
+        }
         while let Some(candidate) = self.candidate(identity) {
             let stats = candidate.stats();
             let decisions = candidate.effective_decisions();

@@ -281,3 +281,16 @@ fn differences_say_what_would_change() {
             && text.ends_with("h:19 and 2 more")
     );
 }
+
+#[test]
+fn shadow_waits_for_the_comparison_of_step_faults() {
+    let decisions = RolloutDecisions::default();
+    let later = Millis(86_400_000);
+    let waiting = RolloutStats { awaits_step_faults: true, ..good(500) };
+    let mut rollout = Rollout::new(Millis(0), RolloutLimits::default());
+    rollout.validated(Millis(0), true);
+    while rollout.advance(Millis(0), &waiting, decisions).is_some() {}
+    assert_eq!(rollout.advance(later, &waiting, decisions), None);
+    assert_eq!(rollout.ready(), None);
+    assert_eq!(rollout.advance(later, &good(500), decisions), Some(RolloutStep::Enter(RolloutStage::Ready)));
+}
