@@ -19,7 +19,8 @@ const MAX_MEMORY_PAGES: usize = 512;
 
 pub(crate) fn register(engine: &mut Engine) {
     engine
-        .set_max_call_levels(16)
+        // Scripts have 16 levels. A guarded operator needs up to two more.
+        .set_max_call_levels(18)
         .set_max_expr_depths(64, 32)
         // Invalid UTF-8 grows when a response is decoded.
         .set_max_string_size(3 * MAX_RESPONSE_BYTES)
