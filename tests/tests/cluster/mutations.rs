@@ -318,8 +318,10 @@ fn wrong_lookup_is_stopped_before_it_changes_the_members() {
         source.set_body(&format!("{own}\n{other}\nmutate {mutation}"));
         eventually(TIMEOUT, || {
             let members = listed_members(&site.node);
-            assert!(members.len() == 2 || changes.get() == 1, "{mutation}: {members:?}");
-            ensure(members.contains(other), || format!("{mutation}: {members:?}"))
+            // A dropped address stays until it has been compared with the Raft group.
+            assert!(members.iter().all(|one| *one == own || others.contains(one)), "{mutation}: {members:?}");
+            assert!(members.len() >= 2 || changes.get() == 1, "{mutation}: {members:?}");
+            ensure(members.len() == 2 && members.contains(other), || format!("{mutation}: {members:?}"))
         });
     };
     mutate("nothing");
