@@ -83,8 +83,11 @@ SLOW_SERVERS = tuple(
 )
 # Scenarios that start every SDK.
 EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
-# Tests that compile a long series of plugins. Other tests of their modules cover the same code with one plugin.
+# Tests that compile a long series of plugins, and the slowest rollouts.
 PLUGIN_SERIES = (
+    "cluster::list_rollouts::*_only_when_accepted",
+    "cluster::plugins::subtly_wrong_checks_*",
+    "cluster::rollouts::member_that_was_down_*",
     "cluster::mutations::wrong_*",
     "cluster::mutations::*_in_a_hundred_*",
     "cluster::rollouts::wrong_checks_*",
@@ -249,7 +252,7 @@ EXTENDED = [
         "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
         cores=OWN_CORES,
         tools=("console", "nginx", "ldap", "prometheus"),
-        steps=(console.console_sources, console.console_assets, console.browser_tests),
+        steps=(console.console_sources, console.console_assets, console.quick_browser_tests),
     ),
     Suite(
         "spring",
@@ -271,6 +274,13 @@ COMPLETE = {
         tests=sdk_tests(*SDKS),
         build=(scenarios.clear_sdk_results,),
         steps=(scenarios.compatibility_matrix,),
+    ),
+    "console": Suite(
+        "all-console",
+        "the web console, with its slow scenarios",
+        cores=OWN_CORES,
+        tools=("console", "nginx", "ldap", "prometheus"),
+        steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
     "languages": Suite(
         "all-languages",
