@@ -73,7 +73,17 @@ test('the editor highlights a script, and shows its results under faults', async
   await page.getByRole('button', { name: '立即测试' }).click();
   await expect(page.locator('.check-results')).toContainText('line 4: warning() has no effect here', SLOW);
   await expect(page.getByRole('rowheader')).toHaveText(
-    ['端口关闭', '无响应', '状态码 500', '响应体为空', '响应被截断'],
+    [
+      '端口关闭',
+      '无响应',
+      '状态码 500',
+      '响应体为空',
+      '响应被截断',
+      '连接被关闭',
+      '返回乱码',
+      '网络不可达',
+      '连接超时',
+    ],
     SLOW,
   );
   await screenshot(page, 'script-check-zh');
