@@ -91,7 +91,7 @@ pub enum RolloutError {
         name: String,
         /// The version.
         digest: String,
-        /// What has happened on the other members.
+        /// The result on the other members.
         outcome: String,
         /// Each member with its cause.
         remaining: Vec<(String, String)>,
