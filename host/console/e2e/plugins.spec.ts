@@ -79,7 +79,18 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await expect(heading).toContainText('Probation');
   await page.getByRole('link', { name: 'Used by' }).click();
   await expect(row(page, 'sessions')).toContainText('Down');
-  await act('Roll back');
+  // A further member keeps the version, as one does that lacks the previous file.
+  const plugins = await api('GET', '/v3/admin/muster/plugins/versions', { name: NAME });
+  await page.route(/plugins\/versions\?.*scope=cluster/, async (route) => {
+    const json = await (await route.fetch()).json();
+    json.data.push({ member: '127.0.0.9:8848', plugins });
+    await route.fulfill({ json });
+  });
+  await page.getByRole('button', { name: 'Roll back…' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
+  await expect(page.getByRole('dialog')).toContainText('still in use on 127.0.0.9:8848.', { timeout: 40_000 });
+  await page.unrouteAll({ behavior: 'wait' });
+  await confirm(page, 'Roll back');
   await expect(row(page, 'sessions')).toContainText('Healthy');
   await page.getByRole('link', { name: /^Versions/ }).click();
   await expect(row(page, 'Withdrawn')).toBeVisible();

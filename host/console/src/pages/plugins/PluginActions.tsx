@@ -8,6 +8,7 @@ import { Dialog } from '../../ui/Dialog';
 import { Menu } from '../../ui/Menu';
 import { activeVersion, candidateVersion, type Plugin, versionName } from './plugin';
 import { t } from './text';
+import { withdrawLatest } from './withdraw';
 
 interface Command {
   label: string;
@@ -34,10 +35,7 @@ export function PluginActions({ plugin }: { plugin: Plugin }): JSX.Element {
   const activate = offer(t.activate, t.activateText(version), () =>
     call('post', '/v3/admin/muster/plugins/rollout', { ...id, to: 'active' }),
   );
-  const latest = candidate ?? activeVersion(plugin);
-  const rollBack = offer(t.rollBack, candidate ? t.discardText(version) : t.restoreText, () =>
-    call('post', '/v3/admin/muster/plugins/withdraw', { ...id, digest: `${latest?.sha256}-${latest?.manifestSha256}` }),
-  );
+  const rollBack = offer(t.rollBack, candidate ? t.discardText(version) : t.restoreText, () => withdrawLatest(plugin));
   const [toggle, consequence] = isQuarantined ? [t.release, t.releaseText] : [t.quarantine, t.quarantineText];
   const quarantine = offer(toggle, consequence, () =>
     call('post', '/v3/admin/muster/plugins/quarantine', { ...id, on: !isQuarantined }),

@@ -117,6 +117,12 @@ export const t = {
     (version) => `所有节点将放弃 ${version}。`,
   ),
   restoreText: tr('All members return to the previous version.', '所有节点将恢复到上一个版本。'),
+  stillInUse: tr(
+    (version: string, members: string) =>
+      `${version} is still in use on ${members}. A member that joined later may lack the previous version: install that version's files again, in that member's console.`,
+    (version, members) =>
+      `${members} 仍在使用 ${version}。后加入的节点可能没有上一个版本：请在该节点的控制台中重新安装该版本的文件。`,
+  ),
   quarantine: tr('Quarantine', '隔离'),
   quarantineText: tr(
     'It is no longer called. Instances keep their health.',
