@@ -120,7 +120,8 @@ async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Opti
     let Some(last) = explanation.probe?.last else { return Some("none yet".into()) };
     let age = format_duration(explanation.time.saturating_sub(last.time));
     let separator = if last.message.is_empty() { "" } else { ": " };
-    Some(format!("{} {}, {age} ago{separator}{}", last.outcome.0, last.code, last.message))
+    let verdict = format!("{} {}", last.outcome.0, last.code);
+    Some(format!("{}, {age} ago{separator}{}", verdict.trim_end(), last.message))
 }
 
 /// Polls until the instance is ready, and prints each change of its progress.
