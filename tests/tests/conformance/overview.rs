@@ -1,8 +1,8 @@
 //! The overview, service and client routes on one node. Every response is checked against its schema.
 
-use crate::common::{LONG_LIVED, node, secs};
+use crate::common::{LONG_LIVED, node, secs, service_body};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::login::{UserSession, bootstrap_admin, start_with_auth};
 use muster_tests::openapi::OpenApi;
 use muster_tests::process::TARGETS;
 use muster_tests::target::HttpTarget;
@@ -320,4 +320,34 @@ fn a_restricted_user_sees_only_its_own_services_and_their_clients() {
         status("POST", "services/test-check?namespaceId=dev&serviceName=cart&ip=127.0.0.9&port=1"),
         403
     );
+}
+
+/// From 5,000 instances on, all readers share the summaries of the services.
+#[test]
+fn overview_of_a_large_registry_follows_changes_and_permissions() {
+    let node = Node::start();
+    bootstrap_admin(&node);
+    let admin = UserSession::admin(&node);
+    let reader = admin.create_user("reader", &[("public:*:naming/s0", "r")]);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    let register = |service: &str, is_healthy: bool| {
+        let instance = |port| json!({"ip": "127.0.0.2", "port": port, "healthy": is_healthy});
+        let instances: Value = (1..=1_000).map(instance).collect();
+        let batch = format!(r#","type":"batchRegisterInstance","instances":{instances}"#);
+        client.call("BatchInstanceRequest", &service_body(service, &batch)).ok("BatchInstanceResponse");
+    };
+    let totals = |user: &UserSession<'_>| {
+        fields(&get_as(user, "overview")["services"], &["total", "instances", "unhealthyInstances"])
+    };
+    for index in 0..5 {
+        register(&format!("s{index}"), true);
+    }
+    for (is_healthy, unhealthy) in [(true, 0), (false, 1_000), (true, 0)] {
+        register("s1", is_healthy);
+        eventually(secs(60.0), || {
+            let all = totals(&admin);
+            ensure(all == json!([5, 5_000, unhealthy]), || all.to_string())
+        });
+        assert_eq!(totals(&reader), json!([1, 1_000, 0]));
+    }
 }
