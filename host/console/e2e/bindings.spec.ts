@@ -44,9 +44,10 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
   await expect(page.getByText('Clients get it after its first pass')).toBeVisible();
   await expectAccessible(page);
   await screenshot(page, 'instance-held-back');
-  await api('DELETE', '/v3/admin/ns/instance', newcomer);
   await open(page, `services?ns=${name}`);
   await page.getByRole('link', { name: 'Check bindings' }).click();
+  // Only now, because the instance's open panel would get a 404.
+  await api('DELETE', '/v3/admin/ns/instance', newcomer);
 
   await row(page, 'path=/health').getByRole('button', { name: 'Actions' }).click();
   await page.getByText('Edit binding…').click();
