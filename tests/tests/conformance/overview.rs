@@ -2,7 +2,7 @@
 
 use crate::common::{LONG_LIVED, node, secs, service_body};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{UserSession, bootstrap_admin, start_with_auth};
+use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::openapi::OpenApi;
 use muster_tests::process::TARGETS;
 use muster_tests::target::HttpTarget;
@@ -325,8 +325,7 @@ fn a_restricted_user_sees_only_its_own_services_and_their_clients() {
 /// From 5,000 instances on, all readers share the summaries of the services.
 #[test]
 fn overview_of_a_large_registry_follows_changes_and_permissions() {
-    let node = Node::start();
-    bootstrap_admin(&node);
+    let node = start_with_auth(Config::new());
     let admin = UserSession::admin(&node);
     let reader = admin.create_user("reader", &[("public:*:naming/s0", "r")]);
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
@@ -334,7 +333,8 @@ fn overview_of_a_large_registry_follows_changes_and_permissions() {
         let instance = |port| json!({"ip": "127.0.0.2", "port": port, "healthy": is_healthy});
         let instances: Value = (1..=1_000).map(instance).collect();
         let batch = format!(r#","type":"batchRegisterInstance","instances":{instances}"#);
-        client.call("BatchInstanceRequest", &service_body(service, &batch)).ok("BatchInstanceResponse");
+        let body = service_body(service, &batch);
+        client.call_with_token(&admin.token, "BatchInstanceRequest", &body).ok("BatchInstanceResponse");
     };
     let totals = |user: &UserSession<'_>| {
         fields(&get_as(user, "overview")["services"], &["total", "instances", "unhealthyInstances"])
