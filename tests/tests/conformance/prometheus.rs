@@ -94,6 +94,11 @@ fn a_service_is_down_once_it_has_lost_all_its_instances() {
             ensure(down == expected, || format!("{down:?}"))
         });
     };
+    // The node compares states ten times a second, so an instance that leaves sooner is no loss.
+    eventually(secs(60.0), || {
+        let history = node.get("/nacos/v3/admin/muster/history/instances?serviceName=ledger").data();
+        ensure(history["service"]["state"] == "healthy", || history.to_string())
+    });
     expect_down(&[]);
     drop(provider);
     expect_down(&[r#"{namespace="public",group="DEFAULT_GROUP",service="ledger"} 1"#]);
