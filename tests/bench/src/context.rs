@@ -45,8 +45,9 @@ impl Context {
         Duration::from_millis(self.size(1_000, 10))
     }
 
-    /// Returns the number of connections that fit within the open file limit, of which a node gives gRPC about three fifths.
+    /// Returns the number of connections that fit within the open file limit, of which a node gives
+    /// gRPC a little more than half.
     pub(crate) fn max_connections(&self) -> usize {
-        (self.open_files / 5 * 3).saturating_sub(RESERVED_FILES).max(1)
+        (self.open_files / 100 * 57).saturating_sub(RESERVED_FILES).max(1)
     }
 }
