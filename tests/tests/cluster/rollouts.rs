@@ -389,12 +389,21 @@ fn wait_decision_holds(plugin: &Plugin<'_>, sha256: &Value) {
 fn difference_on_probation_pauses_all_members_until_it_is_accepted() {
     let (mut cluster, servers) = (cluster("1h"), [Redis::start(MASTER)]);
     let plugin = Plugin::new('a', cluster.all());
-    plugin.install("substring");
+    let first = plugin.install("substring");
     let fixed = differ_on_probation(&plugin, &servers, || drop(plugin.install("fixed")));
     cluster.kill(1);
     cluster.revive(1);
     cluster.wait_all_ready();
+    // A member that joins during the pause needs the active version as well as the candidate.
+    cluster.kill(2);
+    cluster.wipe_data(2);
+    cluster.revive(2);
+    cluster.wait_all_ready();
     let plugin = Plugin::new('a', cluster.all());
+    plugin.wait(|status| {
+        let version = &status["versions"][0];
+        version["sha256"] == first && version["state"] == "active" && status["rollout"]["stage"] == "paused"
+    });
     assert_eq!(plugin.outcome(&fixed).0, "paused");
     plugin.command("accept?");
     wait_decision_holds(&plugin, &fixed);

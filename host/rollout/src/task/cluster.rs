@@ -2,7 +2,7 @@
 //! results.
 
 use crate::RolloutError;
-use crate::candidate::{PluginRollouts, RolloutScope};
+use crate::candidate::{LocalCandidate, PluginRollouts, RolloutScope};
 use crate::handle::ReplySender;
 use crate::history::HistoryEvent;
 use crate::package::VersionOrigin;
@@ -165,8 +165,9 @@ impl RolloutTask {
         identity: &PluginIdentity,
     ) -> Result<Option<PluginOp>, RolloutError> {
         let reason = || RollbackReason::Operator.to_string();
+        let deferred = self.deferred_candidate(identity).map(|candidate| candidate.serial);
         let candidate = self.candidate(identity);
-        if let Some(serial) = candidate.as_ref().and_then(|candidate| candidate.cluster_serial()) {
+        if let Some(serial) = deferred.or_else(|| candidate.as_ref()?.cluster_serial()) {
             return Ok(Some(PluginOp::RollBack { serial, by: None, reason: reason() }));
         }
         let is_local = candidate.is_some_and(|candidate| candidate.scope == RolloutScope::Local);
@@ -201,6 +202,19 @@ impl RolloutTask {
         }
         for identity in self.context.desired.all().keys() {
             self.reconcile(identity).await;
+        }
+    }
+
+    /// Returns the cluster's candidate if it waits for this member's catch-up.
+    pub(super) fn deferred_candidate(&self, identity: &PluginIdentity) -> Option<CandidateVersion> {
+        let row = self.context.desired.get(self.deferred.get(identity)?)?;
+        row.candidate.as_ref().cloned()
+    }
+
+    /// Starts the cluster's candidates that no longer have to wait for a catch-up.
+    pub(crate) async fn reconcile_deferred(&mut self) {
+        for identity in std::mem::take(&mut self.deferred) {
+            self.reconcile(&identity).await;
         }
     }
 
@@ -350,7 +364,9 @@ impl RolloutTask {
             candidate.set_review(&row.review);
         }
         let local = self.candidate(identity).and_then(|candidate| candidate.cluster_serial());
+        let is_catching_up = self.candidate(identity).is_some_and(|own| must_finish_first(own, row));
         match &row.candidate {
+            Some(_) if is_catching_up => _ = self.deferred.insert(identity.clone()),
             Some(desired_candidate) if self.refused_serial(identity) == Some(desired_candidate.serial) => {}
             Some(desired_candidate) if local == Some(desired_candidate.serial) => {
                 if let Some(candidate) = self.candidate(identity) {
@@ -392,6 +408,17 @@ impl RolloutTask {
         self.save().await;
         self.fetch(identity);
     }
+}
+
+/// Returns whether `own` is the cluster's active version, which this member needs before the cluster's
+/// candidate: that rollout may stay paused for days, and is compared with the active version.
+fn must_finish_first(own: &LocalCandidate, row: &DesiredPlugin) -> bool {
+    let is_paused = !row.review.accepted && !row.review.differences.is_empty();
+    // If the files of the active version are lost, a new version is the way out.
+    let gives_way = own.files_missing && !is_paused;
+    own.scope == RolloutScope::CatchUp(row.active_serial)
+        && own.rollout.stage() != RolloutStage::Probation
+        && !gives_way
 }
 
 /// Returns the next action to propose for this plugin, if any.

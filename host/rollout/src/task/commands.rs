@@ -179,10 +179,11 @@ impl RolloutTask {
     }
 
     fn accept(&mut self, identity: &PluginIdentity) -> Result<Option<PluginOp>, RolloutError> {
+        let deferred = self.deferred_candidate(identity).map(|one| RolloutScope::Cluster(one.serial));
         let candidate =
             self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: identity.1.clone() })?;
         tracing::info!(plugin = identity.1, "operator accepted the differences of the candidate");
-        if let RolloutScope::Cluster(serial) = candidate.scope {
+        if let RolloutScope::Cluster(serial) = deferred.unwrap_or(candidate.scope) {
             return Ok(Some(PluginOp::Accept { serial }));
         }
         candidate.decisions.accepted = true;

@@ -111,6 +111,7 @@ impl RolloutHandle {
             pending_steps: Vec::new(),
             proposals: Vec::new(),
             proposing: BTreeSet::new(),
+            deferred: BTreeSet::new(),
             installers: VecDeque::new(),
             history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
@@ -131,6 +132,7 @@ impl RolloutHandle {
             let mut observations = tokio::time::interval(OBSERVE_INTERVAL);
             observations.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
+                task.reconcile_deferred().await;
                 let host = task.context.plugins.clone();
                 let secrets = task.context.secrets.clone();
                 let pending_steps = task.pending_steps.drain(..);
@@ -178,6 +180,8 @@ pub(crate) struct RolloutTask {
     pub(crate) proposals: Vec<RolloutProposal>,
     /// Plugins with an automatic proposal in flight.
     pub(crate) proposing: BTreeSet<PluginIdentity>,
+    /// The plugins whose candidate waits until this member has caught up with the active version.
+    deferred: BTreeSet<PluginIdentity>,
     /// The versions that operators have installed, until their rollouts start.
     pub(crate) installers: VecDeque<(PluginDigests, AuditActor)>,
     pub(crate) history_directory: PathBuf,

@@ -122,8 +122,10 @@ impl RolloutTask {
         let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
         let candidate =
             candidate.filter(|one| one.scope == RolloutScope::Local || one.cluster_serial().is_some());
+        let deferred = self.deferred_candidate(identity);
         // In the order of `rollback_action`.
         let in_use = [
+            deferred.as_ref().map(|candidate| &candidate.version),
             candidate.map(|candidate| &candidate.digests),
             row.as_ref().and_then(|row| row.active.as_ref()),
             self.store.get(identity).and_then(|entry| entry.active.as_ref()),
