@@ -434,6 +434,8 @@ CPU_HEAVY = (
     "cluster::configs::c073_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
+    "muster-wasm/plugins::guests::endless_loop::*",
+    "muster-wasm/plugins::guests::loops_when_described::*",
     "probes::projects::*_in_python*",
     "servers::kubernetes::*",
     "conformance::*::failed_logins_are_throttled",
