@@ -10,7 +10,7 @@ function digestOf(version: Version | undefined): string {
   return `${version?.sha256}-${version?.manifestSha256}`;
 }
 
-/** A member that is down is left out: it gets a replicated rollback when it returns, and a local one fails. */
+/** A member that is down is left out. If it returns and cannot follow the rollback, the overview warns. */
 async function membersUsing({ name, kind }: Plugin, digest: string): Promise<string[]> {
   const members = await call('get', '/v3/admin/muster/plugins/versions', { name, scope: 'cluster' });
   const isUsing = (plugin: Plugin): boolean =>
