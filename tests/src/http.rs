@@ -305,7 +305,7 @@ impl Https {
     pub fn new(addr: SocketAddr, ca: &Path) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(ca).expect("a certificate")).expect("a root");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crate::tls::crypto_provider();
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let config = builder.expect("versions").with_root_certificates(roots).with_no_client_auth();
         Self { addr, config: Arc::new(config) }

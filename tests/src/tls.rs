@@ -126,7 +126,7 @@ impl TlsFiles {
     pub fn client(&self, identity: Option<(rcgen::Certificate, KeyPair)>, alpn: &[&[u8]]) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).expect("a root");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crypto_provider();
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let builder = builder.expect("versions").with_root_certificates(roots);
         let mut config = match identity {
@@ -140,4 +140,9 @@ impl TlsFiles {
         config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         config
     }
+}
+
+#[allow(deprecated, reason = "the node is built with ring too")]
+pub(crate) fn crypto_provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }

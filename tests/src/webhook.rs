@@ -80,7 +80,7 @@ impl Receiver {
     pub fn start_proxy(files: &TlsFiles) -> Self {
         let (certificate, key) = issue(&files.issuer);
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-        let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ServerConfig::builder_with_provider(crate::tls::crypto_provider());
         let builder = builder.with_safe_default_protocol_versions().expect("versions").with_no_client_auth();
         let tls = builder.with_single_cert(vec![certificate.der().clone()], key).expect("a certificate");
         let this = Self::start();

@@ -46,7 +46,7 @@ impl Tls {
     pub fn load(ca: Option<&Path>, identity: Option<&Path>) -> Result<Self, CertificateError> {
         let trusted = ca.map(read_certificates).transpose()?.unwrap_or_default();
         let verifier = verifier::public(trusted, false).map_err(invalid(ca.unwrap_or(Path::new(""))))?;
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(crate::verifier::crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(invalid(Path::new("")))?
             .dangerous()

@@ -7,7 +7,6 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
@@ -61,7 +60,7 @@ impl TrustedCertVerifier {
         trusted: Vec<CertificateDer<'static>>,
         any_name: bool,
     ) -> Result<Verifier, String> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = crypto_provider();
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let webpki = webpki.build().map_err(|error| error.to_string())?;
         Ok(Arc::new(Self { webpki, trusted, any_name }))
@@ -183,4 +182,10 @@ impl ServerCertVerifier for AnyCertificate {
             Scheme::ECDSA_SHA1_Legacy,
         ]
     }
+}
+
+/// Returns the cryptography of TLS connections. It has no post-quantum key exchange.
+#[allow(deprecated, reason = "its successor, aws-lc-rs, would be a second cryptography library")]
+pub fn crypto_provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }

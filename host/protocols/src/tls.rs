@@ -173,6 +173,7 @@ impl TlsTerminator {
             let source = Box::new(source);
             TlsError::KeyMismatch { section, key, certificate, source }
         };
+        #[allow(deprecated, reason = "its successor, aws-lc-rs, would be a second cryptography library")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone());
         let builder = builder.with_protocol_versions(options.versions).map_err(key_mismatch)?;

@@ -233,7 +233,7 @@ fn key(path: &Path) -> Result<[u8; 32], CodeCacheError> {
         Err(error) => return Err(error.into()),
     }
     let mut key = [0; 32];
-    rustls::crypto::ring::default_provider()
+    muster_client::verifier::crypto_provider()
         .secure_random
         .fill(&mut key)
         .map_err(|_| CodeCacheError::NoRandom)?;

@@ -14,7 +14,7 @@ use std::{
     thread::{self, JoinHandle},
     time::Duration,
 };
-use wasmtime::{Config, Enabled, Engine, EngineWeak, InstanceAllocationStrategy, PoolingAllocationConfig};
+use wasmtime::{Config, Engine, EngineWeak, InstanceAllocationStrategy, PoolingAllocationConfig};
 
 /// Epoch length: the interval at which a running guest is interrupted.
 const TICK: Duration = Duration::from_millis(1);
@@ -85,9 +85,7 @@ fn pool(slots: u32) -> PoolingAllocationConfig {
         .max_memories_per_component(4)
         .max_unused_warm_slots(64)
         .linear_memory_keep_resident(256 << 10)
-        .table_keep_resident(64 << 10)
-        // Resets only dirty pages: 7 us instead of 25 us per fresh instance (pitfall 3).
-        .pagemap_scan(Enabled::Auto);
+        .table_keep_resident(64 << 10);
     pool
 }
 

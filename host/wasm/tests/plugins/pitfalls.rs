@@ -166,7 +166,7 @@ pub async fn tls_echo_as(certificate: &[u8]) -> std::net::SocketAddr {
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("tls/key.pem")).unwrap();
     let key = ring::sign::any_supported_type(&key).unwrap();
     let resolver = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(muster_client::verifier::crypto_provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

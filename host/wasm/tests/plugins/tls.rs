@@ -9,7 +9,6 @@ use tokio_rustls::{
     TlsAcceptor,
     rustls::{
         RootCertStore, ServerConfig,
-        crypto::ring,
         pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
         server::WebPkiClientVerifier,
         version::{TLS12, TLS13},
@@ -60,7 +59,7 @@ struct TlsTestServer<'a> {
 impl TlsTestServer<'_> {
     /// Starts an echo server. An HTTP request gets an empty page.
     async fn start(self, [certificate, key]: &[String; 2]) -> SocketAddr {
-        let provider = Arc::new(ring::default_provider());
+        let provider = muster_client::verifier::crypto_provider();
         let versions = if self.tls12_only { vec![&TLS12] } else { vec![&TLS12, &TLS13] };
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let builder = builder.with_protocol_versions(&versions).unwrap();

@@ -6,7 +6,7 @@ use super::{GuestTlsOptions, pem, setting_value};
 use muster_client::verifier;
 use muster_core::plugin::{SettingError, Settings};
 use parking_lot::Mutex;
-use rustls::{ClientConfig, Error, client::Resumption, crypto::ring};
+use rustls::{ClientConfig, Error, client::Resumption};
 use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -124,7 +124,7 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Tls
         let trusted = pem::certificates(&cache_key.authorities).map_err(ca_problem)?;
         verifier::private(trusted, cache_key.any_name).map_err(ca_problem)?
     };
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(muster_client::verifier::crypto_provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| ca_problem(error.to_string()))?
         .dangerous()
