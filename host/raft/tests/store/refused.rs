@@ -103,6 +103,28 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
 }
 
 #[tokio::test]
+async fn file_that_opens_as_empty_is_rejected_beside_a_commit_counter() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("muster.redb");
+    let counter_path = directory.path().join("muster.redb.commits");
+    let node = Node::open(options(&path)).await;
+    node.store.propose(register("acknowledged", "127.0.0.1", 1)).await.unwrap();
+    let counter = std::fs::read(&counter_path).unwrap();
+    node.shutdown().await;
+    std::fs::write(&counter_path, counter).unwrap();
+    // The result of a repair that falls back to the state before the first commit.
+    std::fs::remove_file(&path).unwrap();
+    drop(Database::create(&path).unwrap());
+    for _ in 0..2 {
+        let error = assert_rejected(&path).await;
+        assert!(error.to_string().contains("its last commit"), "{error}");
+    }
+    // Deleting the file is a decision to start again.
+    std::fs::remove_file(&path).unwrap();
+    assert!(open(options(&path)).await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
     put_meta(&path, "format", "8");

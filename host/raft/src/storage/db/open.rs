@@ -28,6 +28,7 @@ impl Db {
         let io_error = |source| OpenError::Io { path: path.to_owned(), source };
         if file_size(path) == 0 {
             corruption_marker::remove_marker(path).map_err(io_error)?;
+            CommitCounter::remove(path).map_err(io_error)?;
         } else if let Some(reason) = corruption_marker::recorded(path).map_err(io_error)? {
             return Err(OpenError::Corrupt { path: path.to_owned(), reason });
         }
@@ -110,15 +111,15 @@ impl Db {
         Ok(self.read_file(|txn| Ok(txn.list_tables()?.any(|table| table.name() == META.name())))?)
     }
 
-    /// Fails if redb has rolled back a commit that was complete. It rolls back one at most.
+    /// Fails if redb has rolled back a complete commit, or has opened a damaged file as an empty one.
     fn check_last_commit(&self) -> Result<(), OpenError> {
         let Some(counted) = CommitCounter::read(&self.path) else { return Ok(()) };
-        if !self.has_tables()? {
-            return Ok(());
-        }
-        let found: Option<u64> = self.read_file(|txn| get_meta(txn, meta::COMMITS))?;
-        if found.is_none_or(|found| found + 1 != counted) {
-            return Ok(());
+        // The first commit creates the tables, so a file without them has lost all that were counted.
+        if self.has_tables()? {
+            let found: Option<u64> = self.read_file(|txn| get_meta(txn, meta::COMMITS))?;
+            if found.is_none_or(|found| found + 1 != counted) {
+                return Ok(());
+            }
         }
         let counter = CommitCounter::path(&self.path);
         let reason = format!("its last commit, which {} records as complete, is lost", counter.display());

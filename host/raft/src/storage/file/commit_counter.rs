@@ -32,6 +32,14 @@ impl CommitCounter {
         (bytes == encode(commits)).then_some(commits)
     }
 
+    /// Removes the counter of a data file that was deleted, which says nothing about its successor.
+    pub(crate) fn remove(data: &Path) -> io::Result<()> {
+        match fs::remove_file(Self::path(data)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result,
+        }
+    }
+
     pub(crate) fn create(data: &Path) -> io::Result<Self> {
         let path = Self::path(data);
         Ok(Self { file: File::create(&path)?, path, commits: 0 })
