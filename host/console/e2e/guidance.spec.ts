@@ -54,7 +54,7 @@ test('every bundled plugin is described in Chinese', async ({ page }) => {
   await expect(button(page, '编写插件')).toBeVisible();
   for (const { kind, name } of (await api(page, 'GET', 'admin/muster/plugins')) as { kind: string; name: string }[]) {
     await open(page, `plugins?kind=${kind}&name=${name}&tab=settings`);
-    await expect(page.locator('h1')).toContainText(name);
+    await expect(page.locator('h1').last()).toContainText(name);
     await expect(page.locator('main [lang=en]')).toHaveCount(0);
   }
 });

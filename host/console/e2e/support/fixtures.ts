@@ -81,7 +81,8 @@ export const test = base.extend<Fixtures, { api: Api }>({
 /** Opens a view, such as `services?ns=prod`, and waits until it has loaded. */
 export async function open(page: Page, view: string): Promise<void> {
   await page.goto(`#/${view}`);
-  await expect(page.locator('h1')).toBeAttached();
+  // The list of plugins has a second heading, which only phones show.
+  await expect(page.locator('h1').first()).toBeAttached();
   await expect(page.locator('.skeleton')).toHaveCount(0);
 }
 
