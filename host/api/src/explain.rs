@@ -44,7 +44,7 @@ types! {
         pub checker: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_source: Option<CheckSource>,
-        /// Absent if it is not checked. While a member runs 0.6.0, it is absent or `failing`.
+        /// Absent if it is not checked.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_state: Option<CheckState>,
         /// Whether its check has given no verdict for 30 s.

@@ -6,9 +6,5 @@ pub const STALE_HEADER: &str = "muster-stale";
 /// Marks a response from which something was left out that a caller with credentials would get.
 pub const REDACTED_HEADER: &str = "muster-redacted";
 
-/// The number of roles that a request has deleted with their last user, because a member may run release
-/// 0.6.0. Absent if there are none.
-pub const LOST_ROLES_HEADER: &str = "muster-lost-roles";
-
 /// The reason of an error, as JSON.
 pub const ERROR_REASON_HEADER: &str = "muster-error-reason";

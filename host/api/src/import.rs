@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub const MAX_PLANNED_SCOPES: usize = 100_000;
 /// The start of the error of [`PutSeeds`] if the other members have applied it.
 ///
-/// The wording is part of the API: importers and nodes up to release 0.6.0 know no error reasons.
+/// The wording is part of the API: importers up to release 0.6.0 know no error reasons.
 pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 
 routes! {
@@ -196,8 +196,8 @@ types! {
 }
 
 codes! {
-    /// Only `done` has changed anything. Only release 0.5.0 returns `unsupported`, beside an older member.
-    pub enum ImportedInstanceResult { Done, RegisteredHere, Unsupported }
+    /// Only `done` has changed anything.
+    pub enum ImportedInstanceResult { Done, RegisteredHere }
 }
 
 /// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its

@@ -42,15 +42,7 @@ async fn fetch(IncidentArgs { namespace, server, .. }: &IncidentArgs) -> Result<
     if let Some(namespace) = namespace {
         request.namespace_id = Some(namespaces::resolve(server, namespace).await?);
     }
-    let list = match server.call(&request).await {
-        Ok(response) => response.data,
-        Err(failure) if failure.error.is_unknown_route() => {
-            return Err(Failure::failed(format!(
-                "incidents need a node of 0.7.0 or later; pass an upgraded member with --server ({failure})"
-            )));
-        }
-        Err(failure) => return Err(failure.into()),
-    };
+    let list = server.call(&request).await?.data;
     if list.incident_count == 0
         && list.problem_count == 0
         && let Some(id) = &request.namespace_id

@@ -56,12 +56,7 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
     };
     let health = match response.data {
         StatusResponse::Health(health) => health,
-        StatusResponse::Members(_) => {
-            return Err(Failure::failed(
-                "the node runs a release older than 0.4.0; use the `muster` of that release",
-            ));
-        }
-        StatusResponse::Node(_) => {
+        StatusResponse::Members(_) | StatusResponse::Node(_) => {
             return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
         }
     };

@@ -4,6 +4,7 @@ use http::StatusCode;
 use muster_api::codes::RESOURCE_NOT_FOUND;
 use muster_api::reasons::ErrorReason;
 use muster_client::CertificateError;
+use muster_core::persist::PREVIOUS_RELEASE;
 
 /// A failed request, as the user is told about it.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +38,11 @@ pub enum NodeError {
     Certificate(#[from] CertificateError),
     #[error("unexpected data: {0}; the node may run another release")]
     Json(#[from] serde_json::Error),
+    #[error(
+        "the node runs {release}, but this program needs {PREVIOUS_RELEASE} or later. Use the `muster` of \
+         {release}, or upgrade the node; see \"Upgrades\" in the manual"
+    )]
+    TooOld { release: String },
     /// The key file cannot be read.
     #[error("{0}")]
     Local(String),
@@ -51,11 +57,6 @@ impl NodeError {
                 self,
                 Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }
             )
-    }
-
-    /// Returns whether the node lacks the route. Only for routes that report no missing resources.
-    pub fn is_unknown_route(&self) -> bool {
-        matches!(self, Self::Rejected { status, .. } if [404, 405, 501].contains(&status.as_u16()))
     }
 
     /// Returns whether the node has refused the credential, or it lacks a permission.

@@ -108,7 +108,7 @@ pub(crate) enum Presence {
 /// The part of [`CheckDetails`] that each member derives by itself.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct LocalDetails {
-    /// `None` if nothing probes the instance, and while a member runs the previous release.
+    /// `None` if nothing probes the instance.
     pub coverage: Option<Coverage>,
     pub presence: Presence,
     /// Whether the overlay of a listed instance has a failure.

@@ -102,7 +102,6 @@ impl Instance {
     }
 
     /// Returns the state of a listed instance's check, or `None` if nothing probes it.
-    /// While a member runs the previous release, only the failures of ephemeral instances are known.
     pub fn check_state(&self) -> Option<CheckState> {
         if self.check.local.has_failed {
             return Some(CheckState::Failing);
@@ -217,8 +216,8 @@ pub const KEY_CHECKED: &str = "muster.checked";
 pub const CHECK_FAILED: &str = "failed";
 /// Overlay key for the [`Revisions`] of a failure that may hide the instance.
 pub(crate) const KEY_FAILED_BINDING: &str = "muster.checked.failed";
-/// Overlay key for a revision that the instance passes, as the previous release stores it.
-pub(crate) const KEY_PASSED_BINDING: &str = "muster.checked.passed";
+/// Overlay key under which release 0.6.0 stored passes. Nothing reads it, but stored overlays may have it.
+const KEY_PASSED_BINDING: &str = "muster.checked.passed";
 /// The overlay keys that clients do not see.
 pub(crate) const VERDICT_KEYS: [&str; 3] = [KEY_CHECKED, KEY_FAILED_BINDING, KEY_PASSED_BINDING];
 /// Service metadata key. If `true`, check warnings are added to instance metadata.
@@ -234,18 +233,14 @@ impl Overlay {
 
     /// Returns the record of an ephemeral instance with the committed verdicts.
     fn check_record(&self, instance: &Instance) -> CheckRecord {
-        let revisions = |key| self.metadata.get(key).map(Revisions::parse).unwrap_or_default();
+        if !self.is_failed() {
+            return instance.check.clone();
+        }
         instance.check.with(|details| {
-            if self.is_failed() {
-                details.failed = revisions(KEY_FAILED_BINDING);
-                details.local.has_failed = true;
-                // A saved list has the health that this failure caused.
-                details.local.is_reported_down =
-                    !instance.healthy && details.local.presence != Presence::Saved;
-            }
-            if details.passed.is_empty() && details.newcomer.is_none() {
-                details.passed = revisions(KEY_PASSED_BINDING);
-            }
+            details.failed = self.metadata.get(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default();
+            details.local.has_failed = true;
+            // A saved list has the health that this failure caused.
+            details.local.is_reported_down = !instance.healthy && details.local.presence != Presence::Saved;
         })
     }
 
@@ -288,6 +283,13 @@ mod tests {
         assert_eq!(with(KEY_BEAT_INTERVAL, "5s").beat_interval(), BEAT_INTERVAL);
         assert_eq!(with(KEY_BEAT_INTERVAL, "-1").beat_interval(), BEAT_INTERVAL);
         assert_eq!(with(KEY_BEAT_INTERVAL, "700").beat_interval(), Millis(700));
+    }
+
+    #[test]
+    fn a_pass_that_release_0_6_0_has_stored_stays_hidden() {
+        let metadata = Metadata::from([("muster.checked.passed".into(), "1a2b".into())]);
+        let published = with("zone", "a");
+        assert_eq!(Overlay { metadata, ..Overlay::default() }.apply(&published), published);
     }
 
     #[test]

@@ -13,20 +13,20 @@ use muster_core::naming::ParamLimits;
 use muster_core::validate::{self, InvalidParam};
 use muster_core::{Instance, ServiceKey, ids};
 
-const OLDER_TARGET: &str = "The target is judged by the default limits until you upgrade it.";
-
-/// Returns the target's limits, or `None` if its release does not report them.
-async fn target_limits(server: &NodeClient) -> Result<Option<ParamLimits>, Failure> {
-    let StatusResponse::Node(status) = server.call(&GetStatus { scope: None, problems: false }).await?.data
-    else {
-        return Ok(None);
-    };
-    Ok(status.admission.map(|admission| ParamLimits {
+async fn target_limits(server: &NodeClient) -> Result<ParamLimits, Failure> {
+    let response = server.call(&GetStatus { scope: None, problems: false }).await?.data;
+    let StatusResponse::Node(status) = response else { return Err(unknown_limits()) };
+    let admission = status.admission.ok_or_else(unknown_limits)?;
+    Ok(ParamLimits {
         check: admission.param_check,
         names: NameRules::new(admission.relaxed_names),
         metadata_length: admission.metadata_limit,
         ..ParamLimits::default()
-    }))
+    })
+}
+
+fn unknown_limits() -> Failure {
+    Failure::failed("the status of the target does not state its limits; it may run a newer release")
 }
 
 /// Reports what the target would refuse as left out, and removes it from `services`.
@@ -38,12 +38,8 @@ pub(super) async fn check(
     if services.0.is_empty() {
         return Ok(());
     }
-    let reported = target_limits(server).await?;
-    let limits = reported.unwrap_or_default();
-    let explain = |error: InvalidParam| match reported {
-        Some(_) => ImportResult::refused("param-check", error),
-        None => ImportResult::refused("param-check", format!("{error} {OLDER_TARGET}")),
-    };
+    let limits = target_limits(server).await?;
+    let explain = |error: InvalidParam| ImportResult::refused("param-check", error);
     services.0.retain(|name, (_, instances)| {
         let key = ServiceKey::new(&name.namespace, &name.group, &name.name);
         let service = limits.check_service(&key).map_err(explain);

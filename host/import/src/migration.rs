@@ -358,8 +358,6 @@ pub async fn ensure_link_copies(
 ) -> Result<(), Failure> {
     let fault = match fault_in(server, instances).await {
         Ok(fault) => fault,
-        // An older node cannot tell.
-        Err(Failure::Request(request)) if request.error.is_unknown_route() => None,
         // Write permission alone suffices for the change, also where no migration is in progress.
         Err(Failure::Request(request)) if request.error.is_denied() => None,
         Err(failure) => {

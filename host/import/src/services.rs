@@ -264,9 +264,6 @@ impl<'a> TargetService<'a> {
         match sent?.data {
             ImportedInstanceResult::Done => Ok(true),
             ImportedInstanceResult::RegisteredHere => Ok(false),
-            ImportedInstanceResult::Unsupported => {
-                Err(Failure::failed("a member runs a release older than 0.5.0; upgrade it first"))
-            }
         }
     }
 

@@ -38,7 +38,7 @@ pub struct SecondOpinionRequest {
     /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
-    /// Whether the sender can read [`SecondOpinion::Shareable`], which 0.6.0 cannot.
+    /// Always set. Without it, a member of 0.7.0 never responds with [`SecondOpinion::Shareable`].
     #[serde(default)]
     accepts_shareable: bool,
 }
@@ -149,16 +149,12 @@ impl SecondOpinionProber {
         }
         let _accepted = self.0.accepted.try_acquire().ok()?;
         let prober = self.0.clone();
-        let accepts_shareable = request.accepts_shareable;
         // Like every probe, it runs on the guest threads.
         let task = self.0.plugins.guest_runtime().spawn(async move { prober.run(request).await });
         let ProbeReport { verdict, is_shareable, .. } = task.await.ok()??;
         let outcome = verdict.outcome;
-        let opinion = if is_shareable && accepts_shareable {
-            SecondOpinion::Shareable { outcome }
-        } else {
-            SecondOpinion::Single(outcome)
-        };
+        let opinion =
+            if is_shareable { SecondOpinion::Shareable { outcome } } else { SecondOpinion::Single(outcome) };
         (verdict.code != OVERLOADED).then_some(opinion)
     }
 }

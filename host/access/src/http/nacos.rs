@@ -4,7 +4,6 @@
 use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::DEFAULT_ADMIN;
 use crate::monitor::truncate_name;
-use crate::role_changes::LostRoles;
 use crate::subject::Subject;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderValue};
@@ -16,7 +15,6 @@ use muster_api::access::{
     UserName,
 };
 use muster_api::common::{ErrorBody, Page};
-use muster_api::headers::LOST_ROLES_HEADER;
 use muster_api::reasons::ErrorReason;
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
 use muster_core::audit::AuditActor;
@@ -75,15 +73,6 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
 /// Wraps the confirmation of a change in the envelope of the request's API version.
 fn confirm(call: &Call<'_>, text: &str) -> HttpResult {
     if call.version == ApiVersion::V1 { reply::rest(text) } else { reply::data(text) }
-}
-
-/// Confirms that a user has lost roles. The body is Nacos's, so a header reports those that were deleted.
-fn confirm_removal(call: &Call<'_>, text: &str, lost: LostRoles) -> HttpResult {
-    let mut reply = confirm(call, text)?;
-    if lost > 0 {
-        reply.headers_mut().insert(LOST_ROLES_HEADER, lost.into());
-    }
-    Ok(reply)
 }
 
 /// Encodes the response of `R`, which has no envelope on v1.
@@ -201,8 +190,8 @@ async fn create_user(call: &Call<'_>) -> HttpResult {
 async fn delete_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
     call.authorize(user_resource(name))?;
-    let lost = call.app.delete_user(name).await?;
-    confirm_removal(call, "delete user ok!", lost)
+    call.app.delete_user(name).await?;
+    confirm(call, "delete user ok!")
 }
 
 /// Sets the caller's own password, or any password given write permission on users (A029).
@@ -327,8 +316,8 @@ async fn unassign_role(call: &Call<'_>) -> HttpResult {
     let user = call.params.get("username");
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "delete")?;
-    let lost = call.app.unassign_role(role, user).await?;
-    confirm_removal(call, &format!("delete role of user {} ok!", user.unwrap_or_default()), lost)
+    call.app.unassign_role(role, user).await?;
+    confirm(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
 }
 
 fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {

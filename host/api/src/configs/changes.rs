@@ -123,7 +123,7 @@ types! {
         pub approvers: Option<String>,
         /// Why the edit is refused even with permission and approval.
         pub refusal: Option<String>,
-        /// Accompanies `refusal` since release 0.6.0.
+        /// Accompanies `refusal`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refusal_cause: Option<RefusalCause>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -171,10 +171,8 @@ codes! {
 }
 
 impl EditReview {
-    /// Returns the cause and the text of the refusal, for a node of any release.
+    /// Returns the cause and the text of the refusal.
     pub fn refused(&self) -> Option<(RefusalCause, &str)> {
-        let text = self.refusal.as_deref()?;
-        let infer = || RefusalCause::infer(text, self.syntax_error.as_ref(), &self.findings);
-        Some((self.refusal_cause.unwrap_or_else(infer), text))
+        Some((self.refusal_cause.unwrap_or(RefusalCause::Other), self.refusal.as_deref()?))
     }
 }

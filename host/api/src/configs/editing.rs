@@ -81,7 +81,7 @@ types! {
         /// The reason for that.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refusal: Option<String>,
-        /// Accompanies `refusal` since release 0.6.0.
+        /// Accompanies `refusal`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refusal_cause: Option<RefusalCause>,
         /// The role that must approve, if the caller may not publish it directly.
@@ -156,52 +156,9 @@ codes! {
     pub enum ConfigOperation { Create, Update, Delete }
 }
 
-impl RefusalCause {
-    /// Infers the cause for a node of release 0.5.0, which sends only a text that quotes it.
-    pub(super) fn infer(
-        refusal: &str,
-        error: Option<&ConfigSyntaxError>,
-        findings: &[super::ConfigFinding],
-    ) -> Self {
-        let refusing = findings.iter().find(|finding| finding.refuses);
-        if error.is_some_and(|error| refusal.contains(&error.message)) {
-            Self::Syntax
-        } else if refusing.is_some_and(|finding| refusal.contains(&finding.message)) {
-            Self::Findings
-        } else {
-            Self::Other
-        }
-    }
-}
-
 impl ConfigCheck {
-    /// Returns the cause and the text of the refusal, for a node of any release.
+    /// Returns the cause and the text of the refusal.
     pub fn refused(&self) -> Option<(RefusalCause, &str)> {
-        let text = self.refusal.as_deref()?;
-        let infer = || RefusalCause::infer(text, self.error.as_ref(), &self.findings);
-        Some((self.refusal_cause.unwrap_or_else(infer), text))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn refusal_cause_is_inferred_only_if_the_node_omits_it() {
-        for (text, sent, expected) in [
-            ("not valid json: no value", None, RefusalCause::Syntax),
-            ("over the quota", None, RefusalCause::Other),
-            ("validation failed: no value", Some("findings"), RefusalCause::Findings),
-            ("no value", Some("of-a-later-release"), RefusalCause::Other),
-        ] {
-            let error = json!({"line": 1, "column": 1, "message": "no value"});
-            let check = json!({
-                "type": "json", "error": error, "rejected": true, "refusal": text, "refusalCause": sent,
-            });
-            let check: ConfigCheck = serde_json::from_value(check).unwrap();
-            assert_eq!(check.refused(), Some((expected, text)));
-        }
+        Some((self.refusal_cause.unwrap_or(RefusalCause::Other), self.refusal.as_deref()?))
     }
 }

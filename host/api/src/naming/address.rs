@@ -1,7 +1,6 @@
 //! The instances at one address.
 
 use super::{InstanceState, ReadConsistency};
-use crate::common::MissingMember;
 use muster_core::ServiceKey;
 use muster_core::naming::UnfitReplacements;
 
@@ -49,13 +48,8 @@ types! {
         pub complete: bool,
         /// Sorted by namespace, group, service and address.
         pub instances: Vec<AddressInstance>,
-        /// The reasons for which a drain would be refused now. Absent before 0.7.0.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub drain_refusals: Option<Vec<DrainRefusal>>,
-        /// Members whose retained instances are not known. `availableElsewhere` may count those instances.
-        /// Only while a member runs 0.6.0.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        pub missing_members: Vec<MissingMember>,
+        /// The reasons for which a drain would be refused now.
+        pub drain_refusals: Vec<DrainRefusal>,
     }
 
     pub struct AddressInstance {

@@ -145,13 +145,6 @@ impl BindingComparison {
     }
 }
 
-impl CheckDefinition {
-    /// Returns whether it has an option that release 0.6.0 rejects.
-    pub const fn has_new_options(&self) -> bool {
-        self.readiness || self.protect_threshold.is_some()
-    }
-}
-
 /// Widens a number without adding digits: 0.3 rather than 0.30000001192092896.
 pub fn decimal(number: f32) -> f64 {
     number.to_string().parse().unwrap_or_else(|_| number.into())

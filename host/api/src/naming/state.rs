@@ -76,7 +76,7 @@ types! {
 
     #[derive(Default)]
     pub struct CheckProgress {
-        /// Absent if no check covers the instance. While a member runs 0.6.0, it is absent or `failing`.
+        /// Absent if no check covers the instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_state: Option<InstanceCheckState>,
         /// Whether it is hidden from clients until its first pass.

@@ -62,11 +62,7 @@ impl EndArgs {
         })?;
         let account = escape::line(&self.account);
         let EndedLogins::Listed(logins) = ended.escaped()? else {
-            warn(format!(
-                "this node runs an older release, so the logins of {account} are not known. Any with exactly \
-                 this name has ended."
-            ));
-            return Ok(());
+            return Err(Failure::failed("the node did not list the logins that it has ended"));
         };
         for ProviderLogin { account, id, .. } in &logins {
             print_line(&format!("Logged out {account} ({id}) everywhere."));

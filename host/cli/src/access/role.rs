@@ -4,12 +4,10 @@ use super::SINGLE_PAGE;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line, warn};
-use http::HeaderMap;
 use muster_api::access::{
     AssignRole, GrantPermission, ListPermissions, ListRoles, Permission, RevokePermission, RolePermission,
     SearchRoles, UnassignRole,
 };
-use muster_api::headers::LOST_ROLES_HEADER;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -78,7 +76,7 @@ impl Command {
             Self::Remove { role, server } => return remove(&server, &role).await,
             Self::Unassign(RoleBindingArgs { role, user, server }) => {
                 let request = UnassignRole { role: role.clone(), username: Some(user.clone()) };
-                warn_of_lost_roles(&server.call(&request).await?.headers);
+                server.call(&request).await?;
                 format!("Removed role {role} from {user}.")
             }
             Self::Grant(args) => {
@@ -126,16 +124,6 @@ async fn remove(server: &NodeClient, role: &str) -> Result<(), Failure> {
     server.call(&UnassignRole { role: role.into(), username: None }).await?;
     print_line(&format!("Removed role {role} with its permissions and assignments."));
     Ok(())
-}
-
-/// Warns if a response says that roles were deleted with their last user.
-pub(super) fn warn_of_lost_roles(response: &HeaderMap) {
-    if response.contains_key(LOST_ROLES_HEADER) {
-        warn(
-            "roles that have lost their last user were deleted, because a member may still run 0.6.0; \
-             the node's log lists their permissions",
-        );
-    }
 }
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {

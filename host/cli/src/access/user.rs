@@ -88,8 +88,7 @@ impl UserArgs {
     }
 
     async fn change<R: Route>(&self, request: impl FnOnce(String) -> R, done: String) -> Result<(), Failure> {
-        let response = self.server.call(&request(self.name.clone())).await?;
-        super::role::warn_of_lost_roles(&response.headers);
+        self.server.call(&request(self.name.clone())).await?;
         print_line(&done);
         Ok(())
     }

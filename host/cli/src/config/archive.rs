@@ -2,12 +2,10 @@
 
 use super::{ScopeArgs, read_bytes};
 use crate::node_api::{NodeClient, Received};
-use crate::node_error::{NodeError, RequestFailure};
+use crate::node_error::RequestFailure;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line, warn};
-use muster_api::configs::{
-    ChangeRequest, CheckChange, ExportConfigs, ImportConfigs, ImportReport, ImportedConfig,
-};
+use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::ConflictPolicy;
@@ -102,14 +100,6 @@ pub(super) async fn import(
         create_namespace,
         propose,
     };
-    // An older node would ignore the note, and publish.
-    if request.propose.is_some()
-        && let Err(failure) =
-            scope.server.send(&CheckChange(ChangeRequest::default()), |request| request.read_only()).await
-        && !matches!(*failure.error, NodeError::Rejected { status: http::StatusCode::BAD_REQUEST, .. })
-    {
-        return Err(Failure::failed(format!("this node cannot propose an archive: {failure}")));
-    }
     let report = upload(&scope.server, &request, &archive).await;
     print_report(
         &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,

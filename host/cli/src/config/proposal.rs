@@ -153,12 +153,7 @@ fn author(release: &ConfigRelease) -> String {
 }
 
 async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> Result<(), Failure> {
-    let mut releases = scope.server.call(request).await?;
-    if let Some(items) = releases.json.as_array_mut() {
-        // An older node ignores these filters.
-        items.retain(|item| scope.group.as_ref().is_none_or(|group| item["groupName"] == **group));
-        items.retain(|item| (item["state"] != "waiting") == request.ended);
-    }
+    let releases = scope.server.call(request).await?;
     if output.print(&releases.json)? {
         return Ok(());
     }

@@ -1,7 +1,6 @@
 //! `muster check`: manages the health checks that are bound to scopes.
 
 use super::dry_run::{DryRunArgs, warn_of_copies};
-use super::previous_release;
 use super::service::{settings_text, share};
 use crate::arguments::{deadline, non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
@@ -254,7 +253,7 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     };
     let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
     let request = CompareCheckBinding { scope: scope.clone(), check: check.clone(), time_limit_millis: None };
-    let comparison = previous_release::compare(&binding.server, &request).await?;
+    let comparison = binding.server.call_plugin(&request, &request.check.health_checker.kind).await?.data;
     if output.is_table() {
         print_comparison(&comparison);
     }

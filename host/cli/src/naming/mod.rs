@@ -6,7 +6,6 @@ mod drain;
 mod dry_run;
 pub(super) mod instance;
 mod instance_args;
-mod previous_release;
 pub(super) mod service;
 mod wait;
 mod watch;

@@ -1,7 +1,7 @@
 //! `muster service`: manages services and their health checks.
 
 use super::dry_run::DryRunArgs;
-use super::{dry_run, previous_release, watch};
+use super::{dry_run, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -456,9 +456,6 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         Request::remove_check(cluster)
     } else {
         let check = arguments.requested(&state)?;
-        if arguments.hide_failing == Some(true) {
-            previous_release::admit_hide_failing(&client, cluster, &check).await?;
-        }
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?

@@ -82,6 +82,7 @@ fn is_temporary(error: &NodeError) -> bool {
         NodeError::InvalidRequest(_)
         | NodeError::Certificate(_)
         | NodeError::Json(_)
+        | NodeError::TooOld { .. }
         | NodeError::Local(_) => false,
     }
 }

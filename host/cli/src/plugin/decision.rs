@@ -72,7 +72,6 @@ impl Decision {
             Self::Accept => all().all(|plugin| !has_candidate(plugin) || is_accepted(plugin)),
             Self::Promote => !all().any(has_candidate),
             Self::Install => has_one_version,
-            // A member on 0.6.0 does not pass a rollback on.
             Self::RollBack => all().filter_map(withdrawn).all(|version| {
                 let gone = (version.sha256.as_str(), version.manifest_sha256.as_deref());
                 all().all(|plugin| digests(plugin) != Some(gone))

@@ -270,13 +270,7 @@ pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result
     let Some(digest) = digest.clone() else {
         return plugin.roll_back(&RollBackPlugin { plugin: plugin.params() });
     };
-    match plugin.roll_back(&WithdrawPluginVersion { plugin: plugin.params(), digest }) {
-        // An unknown plugin has the same status and code.
-        Err(Failure::Request(failure)) if failure.error.is_unknown_route() => Err(Failure::failed(format!(
-            "{failure}\nNothing was rolled back. If that member runs 0.6.0, pass a newer one with --server."
-        ))),
-        result => result,
-    }
+    plugin.roll_back(&WithdrawPluginVersion { plugin: plugin.params(), digest })
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {

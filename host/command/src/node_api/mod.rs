@@ -1,6 +1,6 @@
 //! Client for a node's admin API.
 
-mod previous_release;
+mod release;
 mod request;
 mod response;
 mod wording;
@@ -19,12 +19,14 @@ use hyper::body::Bytes;
 use muster_api::Route;
 use muster_api::access::{CredentialFiles, GetCredentialFiles};
 use muster_api::headers::STALE_HEADER;
+use muster_api::members::GetServerState;
 use muster_client::{Body, Client, Tls};
 use request::{FORM, REQUEST_TIMEOUT};
 use response::{excerpt, read_envelope, read_text, rejection};
 use std::path::PathBuf;
 use std::sync::{Once, OnceLock};
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// Timeout for a request that the node may hold, such as a long poll.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
@@ -62,12 +64,16 @@ pub struct NodeClient {
     /// Created for the first request.
     #[arg(skip)]
     http: OnceLock<Client>,
+    /// Set once the node has been asked for its release, and is not too old.
+    #[arg(skip)]
+    is_supported: OnceCell<()>,
 }
 
 impl NodeClient {
     /// Returns a client for another member with the same TLS options and login.
     pub fn with_url(&self, url: Uri) -> Self {
-        Self { url, login_url: Some(self.url.clone()), http: OnceLock::new(), ..self.clone() }
+        let login_url = Some(self.url.clone());
+        Self { url, login_url, http: OnceLock::new(), is_supported: OnceCell::new(), ..self.clone() }
     }
 
     /// Returns a client for a foreign server, which must not see this node's credentials.
@@ -222,6 +228,7 @@ impl NodeClient {
             return self.send_as(request, &CliIdentity::Anonymous).await;
         }
         announce_server(&self.url);
+        self.is_supported.get_or_try_init(|| self.check_release(request.timeout)).await?;
         let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
         let has_credentials = identity.has_credentials() || request.has_authorization();
         let response = self.send_as(request, &identity).await?;
@@ -238,6 +245,15 @@ impl NodeClient {
             }
             Ok(None) | Err(_) => Ok(response),
         }
+    }
+
+    /// Refuses a node that is older than the previous release, because it would ignore newer options.
+    /// A response without a release, such as a proxy's, leaves the diagnosis to the request itself.
+    async fn check_release(&self, timeout: Duration) -> Result<(), NodeError> {
+        let request = AdminRequest::encode(&GetServerState {})?.with_timeout(timeout.min(REQUEST_TIMEOUT));
+        let response = read_body(self.send_as(&request, &CliIdentity::Anonymous).await?).await?;
+        let state = read_envelope(&response).unwrap_or_default();
+        state["version"].as_str().map_or(Ok(()), release::ensure_supported)
     }
 
     /// Reads the key file of a local node. Returns `None` if the node does not name the file.

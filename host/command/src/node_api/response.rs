@@ -1,6 +1,5 @@
 //! Decodes a node's response, or the error that it reports.
 
-use super::previous_release;
 use super::wording::reword;
 use crate::Failure;
 use crate::node_error::NodeError;
@@ -92,10 +91,8 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
 }
 
 fn rejected(response: &Response<Bytes>, code: Option<u64>, message: &str, is_unexpected: bool) -> NodeError {
-    let reason = match response.headers().get(ERROR_REASON_HEADER) {
-        Some(value) => ErrorReason::from_header(value.as_bytes()),
-        None => previous_release::infer_reason(message),
-    };
+    let header = response.headers().get(ERROR_REASON_HEADER);
+    let reason = header.and_then(|value| ErrorReason::from_header(value.as_bytes()));
     let message = reword(reason.as_ref(), message);
     NodeError::Rejected {
         status: response.status(),
@@ -177,16 +174,6 @@ mod tests {
         ] {
             let response = Response::builder().status(400).header("Muster-Error-Reason", reason);
             assert_eq!(rejection(&response.body("other words".into()).unwrap()).to_string(), expected);
-        }
-    }
-
-    #[test]
-    fn unseeded_members_are_recognized_in_an_error_of_release_0_6_0() {
-        for (message, expected) in [("not every member was seeded; a: down", true), ("shutting down", false)]
-        {
-            let body = format!(r#"{{"code":30000,"message":"{message}","data":null}}"#);
-            let error = rejection(&Response::builder().status(500).body(body.into()).unwrap());
-            assert_eq!(error.has_reason(&ErrorReason::MembersNotSeeded), expected);
         }
     }
 

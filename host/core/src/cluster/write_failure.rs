@@ -7,8 +7,6 @@
 pub const NO_ROOM: &str = "no room";
 /// The start of every reason for [`WriteFailureCause::NoLeader`].
 pub const NO_LEADER: &str = "no leader";
-/// [`NO_LEADER`] in earlier releases.
-const FORMER_NO_LEADER: &str = "nobody leads";
 
 /// The causes that need different repairs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +24,7 @@ impl WriteFailureCause {
     pub fn of(reason: &str) -> Self {
         if reason.starts_with(NO_ROOM) {
             Self::DiskFull
-        } else if reason.starts_with(NO_LEADER) || reason.starts_with(FORMER_NO_LEADER) {
+        } else if reason.starts_with(NO_LEADER) {
             Self::NoLeader
         } else {
             Self::Other

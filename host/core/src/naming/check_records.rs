@@ -18,19 +18,6 @@ fn is_reported_down(listed: &Instance) -> bool {
 }
 
 impl Naming {
-    /// Records whether a member runs the previous release, which knows neither passes nor amendments.
-    pub fn set_has_older_member(&mut self, now: Millis, has_older_member: bool) {
-        if self.distro.is_some() && has_older_member != self.has_older_member() {
-            self.checks.set_has_older_member(now, &mut self.registry, has_older_member);
-            self.review_connections(now);
-        }
-    }
-
-    /// Returns whether a member runs the previous release. No instance is pending or passing then.
-    pub fn has_older_member(&self) -> bool {
-        self.checks.has_older_member()
-    }
-
     /// Returns the record of an instance that a client is about to register.
     ///
     /// One that replaces a listed instance inherits its passes, so that a client which reconnects changes no

@@ -73,9 +73,7 @@ pub use query::{
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
 pub use registrations::{RegisteredService, Registrations};
-pub use retention::{
-    InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, RetainedPublications, SOURCE_GRACE, SourceSilence,
-};
+pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
 pub use snapshot::{CheckNotes, ServiceSnapshot};
@@ -239,7 +237,7 @@ impl Naming {
         self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
         let snapshot = self.registry.list(service, self.checks.masks(service)).map(|instances| {
-            let notes = self.checks.review_list(self.registry.view(service), &instances);
+            let notes = self.checks.notes(service);
             self.registry.snapshot(service, instances, notes, self.revision)
         });
         match overlay_presence {

@@ -20,17 +20,6 @@ impl Store {
         let claimed: Vec<_> = others.map(|id| (id, context.identity.claimed_level(id))).collect();
         find_obstacle(level, &claimed).map_or(Ok(()), |reason| Err(ProposeError::Unstorable { reason }))
     }
-
-    /// Returns whether a member last ran an older release, or this node knows no members yet.
-    /// A member that it has never met does not count, or a new node would differ from the rest of its group.
-    pub fn has_older_member(&self) -> bool {
-        let engine = self.0.engine.load();
-        let metrics = engine.metrics.borrow();
-        let members = || metrics.membership_config.membership().nodes().map(|(id, _)| *id);
-        let others = members().filter(|id| *id != metrics.id);
-        let mut claimed = others.filter_map(|id| self.0.context.identity.claimed_level(id));
-        members().next().is_none() || claimed.any(|level| level < MAX_COMMAND_LEVEL)
-    }
 }
 
 /// Returns why a command of `level` must wait, given the level that each other voter has last `claimed`.

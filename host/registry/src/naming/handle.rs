@@ -497,11 +497,6 @@ impl NamingHandle {
         self.store.ensure_voters_support(level).is_ok()
     }
 
-    /// Returns whether all members, including learners, are known to run this release.
-    pub(crate) fn is_cluster_upgraded(&self) -> bool {
-        self.all_members_support(muster_core::persist::MAX_COMMAND_LEVEL) && !self.store.has_older_member()
-    }
-
     /// Removes the settings of a service cluster.
     pub async fn remove_cluster(&self, service: ServiceKey, cluster: String) -> Result<(), WriteError> {
         self.propose(Command::ReplaceCheck { service, ephemeral: false, cluster, settings: None }).await

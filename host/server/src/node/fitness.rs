@@ -36,8 +36,6 @@ pub(super) struct MonitorState {
     tracker: FitnessTracker,
     /// The fitness that the naming state has.
     delivered: Fitness,
-    /// Whether the naming state knows of a member that runs an older release.
-    has_older_member: bool,
 }
 
 /// Sets the status that holds until the first observation. Only a standalone node has caught up this early.
@@ -65,12 +63,6 @@ impl FitnessMonitor {
 
     pub(super) async fn update(&self) {
         let mut state = self.state.lock().await;
-        let has_older = self.store.has_older_member();
-        if std::mem::replace(&mut state.has_older_member, has_older) != has_older {
-            // It fails only during shutdown.
-            let _ =
-                self.binder.naming.step(move |naming, now| naming.set_has_older_member(now, has_older)).await;
-        }
         let lacks_key = self.configs.lacks_shared_key().await;
         // Read in this order, because current data is always loaded.
         let join_state = self.store.join_state().borrow().clone();

@@ -72,14 +72,14 @@ fn validation(
     }
 }
 
-/// Checks that the node has room for the new bindings. Returns `false` if it cannot tell.
-pub(super) fn admit_bindings(changes: &[BindingChange]) -> Result<bool, Failure> {
+/// Checks that the node has room for the new bindings.
+pub(super) fn admit_bindings(changes: &[BindingChange]) -> Result<(), Failure> {
     let added = changes.iter().filter(|change| change.action == Action::Create).count();
     match changes.iter().find_map(|change| change.room) {
         Some(room) if added > room => Err(Failure::failed(format!(
             "too many bindings: the file adds {added}, but there is room for {room} of {MAX_CHECK_BINDINGS}; \
              see `muster check list` and `muster check unbind`\nnothing was changed"
         ))),
-        room => Ok(room.is_some() || added == 0),
+        _ => Ok(()),
     }
 }

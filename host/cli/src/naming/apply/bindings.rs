@@ -2,7 +2,6 @@
 
 use super::plan::Action;
 use crate::naming::check::{changes, warn_of_gaps};
-use crate::naming::previous_release;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding};
@@ -29,7 +28,7 @@ async fn compare(
     let BindCheck { scope, check, .. } = request.clone();
     let request =
         CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok() };
-    previous_release::compare(server, &request).await
+    Ok(server.call_plugin(&request, &request.check.health_checker.kind).await?.data)
 }
 
 impl BindingChange {

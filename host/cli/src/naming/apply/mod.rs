@@ -5,7 +5,6 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
-use super::previous_release;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
@@ -96,12 +95,8 @@ async fn apply(
     for (scope, check) in bindings {
         binding_changes.extend(BindingChange::plan(server, scope, check).await?);
     }
-    if !(admit_services(&plans).await? && admit_bindings(&binding_changes)?) {
-        if services.iter().flat_map(|declared| declared.checks.values()).any(|check| check.hides_failing()) {
-            return Err(previous_release::unsupported("hide-failing"));
-        }
-        warn("the node runs an older release, which cannot tell beforehand whether it accepts all changes");
-    }
+    admit_services(&plans).await?;
+    admit_bindings(&binding_changes)?;
     let all_pass = try_checks(arguments, &plans, &binding_changes).await;
 
     let mut progress = Progress { arguments, applied: 0, failure: None };
@@ -150,22 +145,18 @@ async fn apply(
     Ok(if arguments.exit_code && (may_lack_plugin || !all_pass) { exit::FAILED } else { exit::OK })
 }
 
-/// Checks that the node would accept every change. Returns `false` if it cannot tell.
-async fn admit_services(plans: &[ServicePlan<'_>]) -> Result<bool, Failure> {
+/// Checks that the node would accept every change.
+async fn admit_services(plans: &[ServicePlan<'_>]) -> Result<(), Failure> {
     let mut admission = Admission::default();
     for ServicePlan { declared, client, changes, .. } in plans {
         for change in changes {
-            match admission.admit(client, declared, change).await {
-                Ok(()) => {}
-                Err(failure) if failure.error.is_unknown_route() => return Ok(false),
-                Err(failure) => {
-                    let change = summarize(client, change);
-                    return Err(Failure::failed(format!("cannot {change}: {failure}\nnothing was changed")));
-                }
-            }
+            admission.admit(client, declared, change).await.map_err(|failure| {
+                let change = summarize(client, change);
+                Failure::failed(format!("cannot {change}: {failure}\nnothing was changed"))
+            })?;
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Makes changes until one fails.

@@ -4,7 +4,7 @@ import { request } from '../../api/client';
 import { href } from '../../lib/router';
 import { common } from '../../ui/text';
 import { ActionButton } from './ActionButton';
-import { type Role, warnOfLostRoles } from './directory';
+import type { Role } from './directory';
 import { text } from './text';
 
 interface Props {
@@ -30,7 +30,7 @@ export function Assignments({ pairs, shows }: Props): JSX.Element {
               icon={X}
               danger
               label={text.unassign(role.name, username)}
-              onSubmit={() => request('delete', '/v3/auth/role', { role: role.name, username }).then(warnOfLostRoles)}
+              onSubmit={() => request('delete', '/v3/auth/role', { role: role.name, username })}
             >
               <p>
                 {role.users.length === 1 && role.permissions.length === 0 ? text.lastUserEffect : text.unassignEffect}

@@ -9,7 +9,7 @@ import { Badge } from '../../ui/Status';
 import { toast } from '../../ui/Toasts';
 import { ActionButton } from './ActionButton';
 import { Assignments } from './Assignments';
-import { type Role, type User, warnOfLostRoles } from './directory';
+import type { Role, User } from './directory';
 import { PermissionList } from './PermissionList';
 import { enteredPassword, PasswordFields } from './password';
 import { text } from './text';
@@ -48,7 +48,7 @@ function UserActions({ user: { name: username, isAdministrator } }: { user: User
           subject={username}
           danger
           needs={asWriter}
-          onSubmit={() => request('delete', '/v3/auth/user', { username }).then(warnOfLostRoles)}
+          onSubmit={() => request('delete', '/v3/auth/user', { username })}
         >
           <p>{isUser ? text.deleteUserEffect : text.removeGroupEffect}</p>
         </ActionButton>

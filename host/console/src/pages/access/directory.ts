@@ -1,6 +1,5 @@
 import { type UseQueryResult, useQuery } from '@tanstack/preact-query';
 import { call, type Schemas } from '../../api/client';
-import { toast } from '../../ui/Toasts';
 import { text } from './text';
 
 export type Permission = Schemas['Permission'];
@@ -70,11 +69,6 @@ async function loadDirectory(): Promise<Directory> {
 /** Returns the users and roles that the caller may see, joined. */
 export function useDirectory(): UseQueryResult<Directory> {
   return useQuery({ queryKey: ['directory'], queryFn: loadDirectory });
-}
-
-/** Warns if a response says that roles were deleted with their last user, which happens during an upgrade. */
-export function warnOfLostRoles({ headers }: Response): void {
-  if (headers.has('muster-lost-roles')) toast(text.lostRoles);
 }
 
 export function permissionText({ resource, action }: Permission): string {

@@ -109,10 +109,6 @@ export const text = {
     'The role has no other user and no permissions, so it is deleted.',
     '该角色没有其他用户，也没有权限，因此将被删除。',
   ),
-  lostRoles: tr(
-    'Roles left without users were deleted, because a member may still run 0.6.0.',
-    '可能仍有节点运行 0.6.0，失去最后一个用户的角色已被删除。',
-  ),
   deleteUnassignedEffect: tr(
     'Nobody has this role. Its permissions are deleted.',
     '没有用户拥有此角色，其权限将被删除。',

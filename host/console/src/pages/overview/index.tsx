@@ -8,19 +8,16 @@ import { ProblemList } from '../../health/ProblemList';
 import { useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
-import { Notice, Unanswered } from '../../ui/Notice';
+import { Unanswered } from '../../ui/Notice';
 import { ChangedServices } from './ChangedServices';
 import { Headline, headlineIncident, isEmpty } from './Headline';
 import { Incident } from './Incident';
 import { NextSteps } from './NextSteps';
 import { OtherIncidents } from './OtherIncidents';
-import { lacksIncidents, withAllFields } from './previousRelease';
 import { RecentActivity } from './RecentActivity';
 import { Totals } from './Totals';
-import { t } from './text';
 
-function Content({ response }: { response: Schemas['Overview'] }): JSX.Element {
-  const overview = withAllFields(response);
+function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   const { incidents, otherProblems, otherProblemCount, services } = overview;
   const incident = headlineIncident(overview);
   const inHeadline = incident ? 0 : 1;
@@ -28,7 +25,6 @@ function Content({ response }: { response: Schemas['Overview'] }): JSX.Element {
   return (
     <>
       <Headline overview={overview} />
-      {lacksIncidents(response) && <Notice tone="warning">{t.olderMember}</Notice>}
       <Unanswered members={overview.missingMembers} />
       {incident && (
         <Card flush>
@@ -59,7 +55,7 @@ function Content({ response }: { response: Schemas['Overview'] }): JSX.Element {
 export function Overview(): JSX.Element {
   return (
     <Page title={pageTitles.overview} namespaced>
-      <Async query={useOverview(useNamespace())}>{(response) => <Content response={response} />}</Async>
+      <Async query={useOverview(useNamespace())}>{(overview) => <Content overview={overview} />}</Async>
     </Page>
   );
 }

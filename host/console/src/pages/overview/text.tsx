@@ -23,10 +23,6 @@ export const t = {
     (since: string) => `Losses before ${since}, when recording began, are not known`,
     (since) => `自 ${since} 起开始记录，此前丢失的实例未知`,
   ),
-  olderMember: tr(
-    'The member that answered runs 0.6.0, which reports neither incidents nor lost instances.',
-    '响应的节点运行的是 0.6.0，不会报告故障和丢失的实例。',
-  ),
   mayBeDeployment: tr('This may be a deployment, so it is not an incident yet', '可能是正在部署，暂不视为故障'),
   duration: tr(
     (length: string, isExact: boolean) => `For ${isExact ? '' : 'at least '}${length}`,

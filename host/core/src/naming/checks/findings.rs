@@ -17,7 +17,7 @@ impl HealthChecks {
     }
 
     fn report(&mut self, id: TargetId, subject: Subject<'_>, finding: Finding) {
-        let Some(probe) = self.probes.get(id).filter(|_| !self.has_older_member()) else { return };
+        let Some(probe) = self.probes.get(id) else { return };
         let is_from_probe = matches!(finding, Finding::Passed { .. } | Finding::NotReady { .. });
         let update = CheckUpdate {
             service: probe.service.clone(),
@@ -87,9 +87,7 @@ impl HealthChecks {
             return false;
         }
         let check = self.resolve(subject);
-        // The previous release would drop the revision from the row of a persistent instance.
-        let stamp =
-            check.failure_stamp(subject).filter(|_| subject.instance.ephemeral || !self.has_older_member());
+        let stamp = check.failure_stamp(subject);
         self.proposals.set_health(subject, healthy, reason, stamp.map(|stamp| &**stamp));
         true
     }
@@ -112,9 +110,7 @@ impl HealthChecks {
         if stored.newest() == stamp.map(|stamp| &**stamp) {
             return;
         }
-        // The previous release reads one revision.
-        let earlier = if self.has_older_member() { Revisions::NONE } else { stored };
-        let revisions = stamp.map(|stamp| earlier.followed_by(stamp));
+        let revisions = stamp.map(|stamp| stored.followed_by(stamp));
         if subject.instance.ephemeral {
             self.stamp(subject, KEY_FAILED_BINDING, revisions.as_ref().map(Revisions::as_str));
         } else {

@@ -6,7 +6,7 @@
 
 use super::{HealthChecks, Subject};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_PASSED_BINDING, KEY_WARNING, Metadata, Overlay};
+use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay};
 use crate::named_check::SelectedCheck;
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
@@ -50,8 +50,7 @@ impl Leftovers {
 }
 
 fn has_results(overlay: &Overlay) -> bool {
-    let has_key = |key| overlay.metadata.get(key).is_some();
-    overlay.is_failed() || has_key(KEY_WARNING) || has_key(KEY_PASSED_BINDING) || !overlay.facts.is_empty()
+    overlay.is_failed() || overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty()
 }
 
 /// Returns an ephemeral instance with this [`Instance::metadata_id`].
@@ -150,7 +149,6 @@ impl HealthChecks {
                 let subject = Subject { service, instance: &instance };
                 self.show_warning(subject, None);
                 self.propose_no_facts(subject);
-                self.stamp(subject, KEY_PASSED_BINDING, None);
                 if !subject.is_healthy() {
                     self.proposals.set_health(
                         subject,

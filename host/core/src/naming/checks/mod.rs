@@ -25,7 +25,6 @@ mod limits;
 mod opinions;
 mod outdated_facts;
 mod parked;
-mod previous_release;
 mod probe;
 mod proposals;
 mod roles;
@@ -50,8 +49,7 @@ pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
 use super::fact_mask::FactMasks;
-use super::instances::InstanceList;
-use super::registry::{Registry, ServiceView};
+use super::registry::Registry;
 use super::ring::Ring;
 use super::snapshot::CheckNotes;
 use super::{Effect, NamingCounters, TargetId};
@@ -66,7 +64,6 @@ use batches::Batches;
 use lateness::Lateness;
 use leftovers::Leftovers;
 use opinions::OpinionQueue;
-use previous_release::WitnessCounts;
 use probe::ProbeScheduler;
 use proposals::Proposals;
 use selection::ResolvedCheck;
@@ -108,8 +105,6 @@ pub(super) struct HealthChecks {
     /// Targets that are reported because they get no verdicts.
     unchecked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     batches: Batches,
-    /// `None` unless a member runs the previous release.
-    witnesses: Option<WitnessCounts>,
     /// Publications whose check may have changed.
     reselected: Vec<(ClientId, ServiceKey)>,
     /// Findings about ephemeral instances.
@@ -140,7 +135,6 @@ impl HealthChecks {
             parked: BTreeMap::new(),
             unchecked: BTreeMap::new(),
             batches: Batches::default(),
-            witnesses: None,
             reselected: Vec::new(),
             updates: Vec::new(),
             leftovers: Leftovers::default(),
@@ -177,9 +171,8 @@ impl HealthChecks {
     }
 
     /// Returns the notes for a service's next list.
-    pub(super) fn review_list(&mut self, service: ServiceView<'_>, list: &InstanceList) -> CheckNotes {
-        self.review_witnesses(service, list);
-        CheckNotes { skips_batches: self.batches.has_skipped(service.key), ..CheckNotes::default() }
+    pub(super) fn notes(&self, service: &ServiceKey) -> CheckNotes {
+        CheckNotes { skips_batches: self.batches.has_skipped(service), ..CheckNotes::default() }
     }
 
     /// Returns the publications whose check may have changed since the last call.

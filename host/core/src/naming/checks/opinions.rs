@@ -100,12 +100,7 @@ impl HealthChecks {
     /// Queues the requests that one result has caused.
     pub(super) fn queue_opinion_requests(&mut self) {
         let requests = std::mem::take(&mut self.opinions.new);
-        // The previous release does not tell whether its opinion is shareable.
-        if self.has_older_member() {
-            requests.into_iter().for_each(|request| self.queue_together(vec![request]));
-        } else {
-            self.queue_together(requests);
-        }
+        self.queue_together(requests);
     }
 
     fn queue_together(&mut self, requests: Vec<QueuedRequest>) {
@@ -151,7 +146,7 @@ impl HealthChecks {
         check: &ResolvedCheck,
         state: &[u8],
     ) {
-        let joins_request = !self.opinions.new.is_empty() && !self.has_older_member();
+        let joins_request = !self.opinions.new.is_empty();
         let is_due = self.probes.get(id).is_some_and(|probe| {
             (joins_request || now >= probe.next_review.max(self.probes.next_review))
                 && probe.facts.is_none()

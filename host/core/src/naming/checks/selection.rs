@@ -121,17 +121,14 @@ impl HealthChecks {
 
     pub(in crate::naming) fn forget_service(&mut self, service: &ServiceKey) {
         self.resolved.remove(service);
-        if let Some(witnesses) = &mut self.witnesses {
-            witnesses.remove(service);
-        }
     }
 
-    /// Returns the check that some member probes an instance with, if all members keep check states.
+    /// Returns the check that some member probes an instance with.
     pub(in crate::naming) fn coverage(&mut self, subject: Subject<'_>, is_batch: bool) -> Option<Coverage> {
         let Subject { service, instance } = subject;
         let may_have_check =
             !instance.ephemeral || service.metadata.is_some() || self.rules.may_cover(service.key);
-        if !may_have_check || self.has_older_member() || !self.is_enabled(service.key) {
+        if !may_have_check || !self.is_enabled(service.key) {
             return None;
         }
         let check = self.resolve(subject);

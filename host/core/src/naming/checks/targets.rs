@@ -7,7 +7,7 @@ use crate::check_state::STARTUP_INTERVAL;
 use crate::check_timing;
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_PASSED_BINDING};
+use crate::instance::Instance;
 use crate::naming::registry::{Publication, Registry, ServiceView};
 use crate::naming::{Effect, MAX_STEP_ITEMS, TargetId};
 use crate::scope::Scope;
@@ -159,7 +159,7 @@ impl HealthChecks {
         if let Some(id) = single {
             self.drop_target(id);
         }
-        self.end_targets(service, client, batch);
+        self.end_targets(service, batch);
         if self.batches.set_skipped(key, client, is_skipped) {
             self.remasked.push(key.clone());
         }
@@ -178,20 +178,15 @@ impl HealthChecks {
         if previous.is_batch() {
             self.batches.set_skipped(service.key, client, false);
             let targets = self.batches.take(service.key, client);
-            self.end_targets(service, client, targets);
+            self.end_targets(service, targets);
         } else {
-            self.end_targets(
-                service,
-                client,
-                previous.instances.first().map(|one| (one.clone(), previous.target)),
-            );
+            self.end_targets(service, previous.instances.first().map(|one| (one.clone(), previous.target)));
         }
     }
 
     fn end_targets(
         &mut self,
         service: ServiceView<'_>,
-        client: &ClientId,
         targets: impl IntoIterator<Item = (Arc<Instance>, Option<TargetId>)>,
     ) {
         for (instance, target) in targets {
@@ -200,13 +195,6 @@ impl HealthChecks {
             self.drop_target(id);
             self.end_facts_of(subject);
             self.leftovers.follow_removal(subject);
-            // The next process at this address has yet to pass.
-            if subject.stamp(KEY_PASSED_BINDING).is_some()
-                && self.ring.owns(client)
-                && !subject.is_registered()
-            {
-                self.stamp(subject, KEY_PASSED_BINDING, None);
-            }
         }
     }
 

@@ -233,7 +233,6 @@ impl HealthChecks {
             } else {
                 self.report_gap(now, id, subject);
             }
-            self.update_witness(id, subject, &check);
             self.update_facts(id, subject, &check, is_healthy);
         } else {
             self.forget_probes(id);

@@ -94,10 +94,7 @@ impl Naming {
                 && distro.retained_until(key).is_none()
                 && !distro.shutting_down
         });
-        if is_due
-            && !self.has_older_member()
-            && let Some(distro) = &mut self.distro
-        {
+        if is_due && let Some(distro) = &mut self.distro {
             distro.amend(now, key, Some(now + self.options.reconnect_grace));
         }
     }

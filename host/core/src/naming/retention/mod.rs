@@ -9,13 +9,11 @@
 //! - [`returns`] extends the time of retained instances, and [`source`] that of copied ones.
 
 mod origin;
-mod previous_release;
 mod replacement;
 mod returns;
 mod source;
 
 pub use origin::{InstanceOrigin, OriginKind, Origins};
-pub use previous_release::RetainedPublications;
 pub(super) use replacement::{MAX_REMOVALS_PER_ROUND, Suspicion};
 pub use source::{SOURCE_GRACE, SourceSilence};
 

@@ -69,17 +69,6 @@ impl Origins {
 impl Naming {
     /// Returns the origins of the instances of `service`.
     pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
-        self.origins_by(now, service, |client| {
-            self.retained_until(now, &PublicationKey::new(client, service))
-        })
-    }
-
-    pub(super) fn origins_by(
-        &self,
-        now: Millis,
-        service: &ServiceKey,
-        retained_until: impl Fn(&ClientId) -> Option<Millis>,
-    ) -> Origins {
         let last_known = &self.registry.last_known;
         let mut origins = BTreeMap::new();
         // In rising order of precedence.
@@ -91,7 +80,7 @@ impl Naming {
         }
         let entry = self.registry.services.get(service);
         let mut publications: Vec<_> = (entry.into_iter().flat_map(|entry| entry.publications.iter()))
-            .map(|(client, one)| (retained_until(client), one))
+            .map(|(client, one)| (self.retained_until(now, &PublicationKey::new(client, service)), one))
             .collect();
         publications.sort_unstable_by_key(|(until, _)| until.unwrap_or(Millis(u64::MAX)));
         for (until, publication) in publications {

@@ -299,18 +299,3 @@ fn checked_service_recovers_only_through_a_pass() {
         assert_eq!(service_events(&node), [EventKind::ServiceUp]);
     }
 }
-
-#[test]
-fn end_of_an_upgrade_changes_no_list_and_removes_the_witnesses() {
-    let mut node = TestNode::new(NamingOptions::default());
-    node.naming.join(NodeId(1));
-    node.step(|naming, now| naming.set_has_older_member(now, true));
-    node.bind(namespace(), Some(check("HTTP")));
-    node.publish(1, vec![at(1)]);
-    node.publish(2, vec![at(2)]);
-    assert_eq!(node.run_failing(&[1]), [vec![1, 2], vec![2]]);
-    assert_eq!(node.instance(2).check_state(), None);
-    node.step(|naming, now| naming.set_has_older_member(now, false));
-    assert_eq!((node.run_failing(&[1]), node.state(2)), (vec![vec![2]], Passing));
-    assert_eq!(node.naming.registry.overlays[&web()][&at(2).metadata_id()], Overlay::default());
-}

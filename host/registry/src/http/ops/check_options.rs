@@ -2,16 +2,15 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use muster_api::reasons::ErrorReason;
 use muster_core::check_binding::BoundCheck;
 use muster_core::ids::ServiceKey;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
 
 /// Checks that the options of a binding would take effect.
-pub(crate) fn admit_binding(call: &Call<'_>, check: &BoundCheck) -> Result<(), ApiError> {
+pub(crate) fn admit_binding(check: &BoundCheck) -> Result<(), ApiError> {
     let options = [("readiness", check.readiness), ("protectThreshold", check.protect_threshold.is_some())];
     let mut chosen = options.into_iter().filter(|(_, is_set)| *is_set);
-    chosen.try_for_each(|(option, _)| admit(call, option, &check.settings.checker))
+    chosen.try_for_each(|(option, _)| admit(option, &check.settings.checker))
 }
 
 /// Checks that the options which `settings` add to a service cluster would take effect.
@@ -27,30 +26,12 @@ pub(crate) fn admit_cluster(
     if !settings.hides_failing() || stored.is_some_and(ClusterSettings::hides_failing) {
         return Ok(());
     }
-    admit(call, KEY_HIDE_FAILING, &settings.checker)
+    admit(KEY_HIDE_FAILING, &settings.checker)
 }
 
-/// Checks that all members can follow the settings that an undo would restore.
-pub(crate) fn admit_undo(call: &Call<'_>, previous: &ClusterSettings) -> Result<(), ApiError> {
-    if previous.hides_failing() { ensure_upgraded(call, KEY_HIDE_FAILING) } else { Ok(()) }
-}
-
-fn admit(call: &Call<'_>, option: &str, checker: &CheckerSettings) -> Result<(), ApiError> {
+fn admit(option: &str, checker: &CheckerSettings) -> Result<(), ApiError> {
     if checker.is_none() {
         return Err(ApiError::illegal(format!("{option}: needs a check, but the type is NONE")));
     }
-    ensure_upgraded(call, option)
-}
-
-/// A member of 0.6.0 would ignore the option, and give its clients other lists.
-fn ensure_upgraded(call: &Call<'_>, option: &str) -> Result<(), ApiError> {
-    if call.app.naming.is_cluster_upgraded() {
-        return Ok(());
-    }
-    let text = format!(
-        "{option}: needs release 0.7.0 on all members; upgrade or start the others (see `muster status`), \
-         or omit the option"
-    );
-    let reason = ErrorReason::UpgradeRequired { option: option.into(), release: "0.7.0".into() };
-    Err(ApiError::illegal(text).with_reason(&reason))
+    Ok(())
 }

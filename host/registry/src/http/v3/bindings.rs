@@ -135,7 +135,7 @@ async fn parse(
         readiness: check.readiness,
         protect_threshold: check.protect_threshold.map(|share| share as f32),
     };
-    check_options::admit_binding(call, &bound)?;
+    check_options::admit_binding(&bound)?;
     Ok((bound, warnings))
 }
 
@@ -171,7 +171,6 @@ async fn undo(
     let stored = begin(call, &scope).await?.ok_or_else(|| unknown(&scope))?;
     if let Some(previous) = &stored.previous {
         checker::authorize_undo(call, &previous.settings.checker, checker_of(Some(&stored))).await?;
-        check_options::admit_binding(call, previous)?;
     }
     commit(call, scope, stored.previous).await
 }

@@ -2,7 +2,7 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ops::{catch_up, check_options, checker, instance, service};
+use crate::http::ops::{catch_up, checker, instance, service};
 use crate::http::router::{HttpResult, Table};
 use crate::http::survey::concerns::InstanceConcerns;
 use crate::http::survey::situation::Survey;
@@ -169,7 +169,6 @@ async fn undo_check(call: &Call<'_>) -> HttpResult {
         Some(Some(previous)) => {
             let current = stored.clusters.get(&cluster).map(|current| &current.checker);
             checker::authorize_undo(call, &previous.checker, current).await?;
-            check_options::admit_undo(call, previous)?;
             call.app.naming.update_cluster(key, cluster, previous.clone()).await?;
         }
         Some(None) => call.app.naming.remove_cluster(key, cluster).await?,

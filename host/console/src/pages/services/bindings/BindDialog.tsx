@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ApiError, call, jsonBody, type Schemas } from '../../../api/client';
+import { call, jsonBody, type Schemas } from '../../../api/client';
 import { useDefaultNamespace, useNamespaceName } from '../../../api/namespaces';
 import { dotted } from '../../../lib/format';
 import { Async } from '../../../ui/Async';
@@ -19,7 +19,6 @@ import { parseMetadata } from '../metadata';
 import { ThresholdField } from '../ThresholdField';
 import { Comparison, needsForce } from './Comparison';
 import { scopeText } from './describe';
-import { isUnknownOption } from './previousRelease';
 import { t } from './text';
 
 const NEW_SCOPE = { namespace: '', group: '*', service: '*', cluster: '*', instances: 'ephemeral', match: '' };
@@ -60,12 +59,6 @@ function parseScope(scope: EnteredScope): Schemas['BindingScope'] {
   };
 }
 
-/** Rewords the refusal of an option by a member of 0.6.0, or beside one. */
-function explainOlderMember(error: Error): never {
-  const isTooNew = (error instanceof ApiError && error.reason?.code === 'upgrade-required') || isUnknownOption(error);
-  throw isTooNew ? new Error(t.needsUpgrade) : error;
-}
-
 /** Creates or edits a binding. It saves only what it has compared. */
 export function BindDialog({
   binding,
@@ -97,7 +90,6 @@ export function BindDialog({
     port: Number(port) || null,
     portKey: portKey.trim() || null,
     allowEmpty,
-    // Members of 0.6.0 reject these keys, so they are absent unless they are set.
     ...(type !== 'NONE' && { readiness: readiness || undefined, protectThreshold: Number(threshold) || undefined }),
   };
   const input = JSON.stringify([scope, check]);
@@ -118,7 +110,7 @@ export function BindDialog({
       confirm={isForced ? t.force : result ? t.bind : t.compare}
       danger={isForced}
       size="wide"
-      onSubmit={() => submit().catch(explainOlderMember)}
+      onSubmit={submit}
       onClose={onClose}
     >
       {binding ? (

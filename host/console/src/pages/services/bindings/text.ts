@@ -50,10 +50,6 @@ export const t = {
   withReadiness: tr('readiness', '就绪检查'),
   threshold: tr('Protection threshold', '保护阈值'),
   thresholdHint: tr('From 0 to 1, for services without their own.', '0 到 1，用于未单独设置阈值的服务。'),
-  needsUpgrade: tr(
-    'Holding back new instances and the protection threshold need release 0.7.0 on all members. Turn both off, or finish the upgrade first.',
-    '暂缓下发新实例和保护阈值要求所有节点运行 0.7.0。请关闭这两项，或先完成升级。',
-  ),
   compare: tr('Compare', '对比'),
   compareText: tr(
     'Compare probes the instances for up to 20 s, and saves nothing.',

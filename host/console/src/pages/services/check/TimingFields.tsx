@@ -35,7 +35,6 @@ function defaultText(defaults: Defaults, property: (typeof TIMING)[number]['prop
 
 interface Props {
   timing: Metadata;
-  /** Members of 0.6.0 do not send them. */
   defaults: Defaults | null | undefined;
   hint?: string;
   onInput: (timing: Metadata) => void;

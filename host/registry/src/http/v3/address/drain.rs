@@ -88,7 +88,7 @@ async fn attempt(
     if !force && !state.refusals.is_empty() {
         return Ok(ControlFlow::Continue(DrainOutcome::Refused(state.refusals)));
     }
-    if force || state.has_older_member {
+    if force {
         for commands in commands.chunks(MAX_CONCURRENT_WRITES) {
             let writes: Vec<_> = commands.iter().map(|one| naming.propose::<()>(one.clone())).collect();
             try_join_all(writes).await?;

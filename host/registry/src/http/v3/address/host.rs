@@ -1,12 +1,10 @@
 //! Finds the instances of a host, and their replacements.
 
-use super::previous_release;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::{NamingApi, long_reply};
 use crate::naming::NamingError;
 use muster_api::naming::{AddressInstance, CheckProgress, DrainRefusal, InstanceState};
-use muster_cluster::{Aggregated, MissingMember};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::naming::{Naming, Origins, OverriddenInstance, ServiceSnapshot, UnfitReplacements};
 use muster_core::persist::Command;
@@ -14,7 +12,6 @@ use muster_core::{Instance, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
-use std::sync::Arc;
 
 /// Maximum number of services whose overrides are read in one step of the naming loop.
 const SERVICES_PER_STEP: usize = 64;
@@ -34,8 +31,6 @@ pub(super) struct Host {
 pub(super) struct HostState {
     pub(super) instances: Vec<AddressInstance>,
     pub(super) refusals: Vec<DrainRefusal>,
-    pub(super) has_older_member: bool,
-    pub(super) missing: Vec<MissingMember>,
 }
 
 /// Returns whether the caller may read every service of a namespace, or else of all namespaces.
@@ -88,23 +83,11 @@ impl Host {
 
     /// Returns this member's view, in which all instances are writable.
     pub(super) async fn state(&self, app: &NamingApi) -> Result<HostState, NamingError> {
-        let has_older_member = app.naming.step(|naming, _| naming.has_older_member()).await?;
-        let mut state = HostState { has_older_member, ..HostState::default() };
-        let mut reported = None;
-        if has_older_member {
-            let Aggregated { value, missing } = previous_release::fetch(app, &self.services).await;
-            reported = Some(Arc::new(value));
-            state.missing = missing;
-        }
+        let mut state = HostState::default();
         for services in self.services.chunks(SERVICES_PER_STEP) {
             let keys = services.to_vec();
-            let reported = reported.clone();
             let read = move |naming: &mut Naming, now| -> Vec<_> {
-                let origins = |key| match &reported {
-                    Some(reported) => naming.origins_with(now, key, reported),
-                    None => naming.origins(now, key),
-                };
-                keys.iter().map(|key| (naming.overridden_instances(key), origins(key))).collect()
+                keys.iter().map(|key| (naming.overridden_instances(key), naming.origins(now, key))).collect()
             };
             let details = app.naming.step(read).await?;
             for (key, (overridden, origins)) in services.iter().zip(details) {
@@ -129,9 +112,6 @@ impl HostState {
     ) {
         let key = &service.key;
         let replacements = service.replacements(|one| host.has(one) || origins.is_departing(one));
-        let older_count = self
-            .has_older_member
-            .then(|| previous_release::available_elsewhere(service, origins, |one| host.has(one)));
         let mut irreplaceable = None;
         for instance in service.instances.iter().filter(|one| host.has(one)) {
             let overridden = overridden.get(&instance.metadata_id());
@@ -140,7 +120,7 @@ impl HostState {
                 group_name: key.group().to_owned(),
                 service_name: key.name().to_owned(),
                 writable: true,
-                available_elsewhere: older_count.unwrap_or_else(|| replacements.count_for(instance)),
+                available_elsewhere: replacements.count_for(instance),
                 instance: InstanceState {
                     registered: overridden.map(|one| (&*one.registered).into()),
                     overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),

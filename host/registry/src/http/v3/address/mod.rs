@@ -3,14 +3,13 @@
 mod drain;
 mod host;
 mod leader;
-mod previous_release;
 
 use crate::http::call::Call;
 use crate::http::router::{HttpResult, Table};
 use crate::http::{NamingApi, long_reply, reply};
 use host::Host;
 use muster_api::naming::{AddressInstances, DrainAddress, GetAddress, ReadConsistency};
-use muster_cluster::{RequestHandlers, missing_members};
+use muster_cluster::RequestHandlers;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
 use std::sync::Arc;
@@ -22,7 +21,6 @@ pub(super) fn routes(table: &mut Table<'_>) {
 
 pub(crate) fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     handlers.register_with(leader::DRAIN, api, leader::respond);
-    handlers.register_with(previous_release::RETAINED, api, previous_release::respond);
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
@@ -33,11 +31,6 @@ async fn list(call: &Call<'_>) -> HttpResult {
     }
     let complete = host::may_read_all(call, namespace_id.as_deref());
     let state = Host::find(call, ip, port, namespace_id).await?.state_for(call).await?;
-    let list = AddressInstances {
-        complete,
-        instances: state.instances,
-        drain_refusals: Some(state.refusals),
-        missing_members: missing_members(state.missing),
-    };
+    let list = AddressInstances { complete, instances: state.instances, drain_refusals: state.refusals };
     long_reply::json(call, list.instances.len(), reply::enveloped(list)).await
 }

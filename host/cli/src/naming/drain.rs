@@ -1,0 +1,225 @@
+//! `muster instance drain`: disables all instances of a host, or enables them again.
+
+use crate::node_api::NodeClient;
+use crate::node_error::NodeError;
+use crate::{Failure, eprint_line, origin, print_line};
+use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT};
+use muster_api::naming::{
+    AddressInstance, AddressInstances, DrainAddress, GetAddress, ReadConsistency, describe_refusals,
+};
+use muster_base::escape;
+use muster_command::namespaces;
+use muster_command::service_client::{Request, ServiceClient};
+use muster_core::ids::ServiceKey;
+use muster_core::naming::OverrideField;
+use muster_import::migration::ensure_link_copies;
+use muster_settings::declaration::parse_address;
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DrainArgs {
+    /// IP address or host name, as it is registered; with a port, only the instances there
+    #[arg(value_name = "HOST[:PORT]", value_parser = address)]
+    address: (String, Option<u16>),
+    /// Only the services of the namespace with this ID or name [default: all namespaces]
+    #[arg(long, short, value_name = "NAMESPACE")]
+    namespace: Option<String>,
+    /// Remove the overrides that disable the instances
+    #[arg(long)]
+    undo: bool,
+    /// Disable even instances that have no replacement
+    #[arg(long, conflicts_with = "undo")]
+    force: bool,
+    /// List the instances, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    server: NodeClient,
+}
+
+fn address(text: &str) -> Result<(String, Option<u16>), &'static str> {
+    if text.parse::<Ipv6Addr>().is_ok() {
+        return Ok((text.to_owned(), None));
+    }
+    let with_port = parse_address(text).map(|(host, port)| (host, Some(port)));
+    let address = with_port.or_else(|| parse_address(&format!("{text}:1")).map(|(host, _)| (host, None)));
+    address.ok_or("expected HOST, HOST:PORT or [IPV6]:PORT")
+}
+
+impl DrainArgs {
+    fn client(&self, found: &AddressInstance) -> ServiceClient<'_> {
+        ServiceClient { server: &self.server, key: found.service() }
+    }
+
+    fn label(&self, found: &AddressInstance) -> String {
+        escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
+    }
+
+    fn needs_change(&self, found: &AddressInstance) -> bool {
+        if self.undo { found.is_drained() } else { found.needs_drain() }
+    }
+
+    const fn is_guarded(&self) -> bool {
+        !self.undo && !self.force
+    }
+
+    const fn outcome(&self) -> &'static str {
+        if self.undo { "enabled" } else { "disabled" }
+    }
+
+    fn unreached_source(&self, found: &AddressInstance) -> Option<String> {
+        let reason = origin::unreached_source(&found.instance, self.undo)?;
+        Some(format!("{} {reason}", self.label(found)))
+    }
+
+    /// Fails if another registry decides what its consumers get of any of `instances`.
+    fn check_sources(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let lines: Vec<_> = instances.iter().filter_map(|found| self.unreached_source(found)).collect();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed(format!(
+            "{} of {} cannot be {} from here:\n{}",
+            lines.len(),
+            instances.len(),
+            if self.undo { "enabled" } else { "drained" },
+            lines.join("\n")
+        )))
+    }
+
+    /// Fails if the node reports that it would refuse the drain.
+    fn check_refusals(&self, host: &AddressInstances) -> Result<(), Failure> {
+        if !self.is_guarded() || host.drain_refusals.is_empty() {
+            return Ok(());
+        }
+        let refusals = describe_refusals(&host.drain_refusals);
+        Err(Failure::failed(format!("nothing was disabled, because {}", escape::line(&refusals))))
+    }
+
+    /// Returns the instances after a change.
+    async fn read_result(&self, request: &GetAddress) -> Result<Vec<AddressInstance>, Failure> {
+        let unknown =
+            |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
+        Ok(self.server.call(request).await.map_err(unknown)?.data.instances)
+    }
+
+    /// Asks the node for the drain, and returns the instances after it.
+    async fn drain(
+        &self,
+        request: &GetAddress,
+        before: &AddressInstances,
+    ) -> Result<Vec<AddressInstance>, Failure> {
+        let GetAddress { ip, port, namespace_id, .. } = request.clone();
+        match self.server.call(&DrainAddress { ip, port, namespace_id, force: self.force }).await {
+            Err(failure) if failure.error.has_code(RESOURCE_CONFLICT) => return Err(failure.into()),
+            // The report names the instances that are left.
+            Err(failure) if failure.error.has_code(INSTANCE_ERROR) => {}
+            Err(failure) => eprint_line(&format!("muster: {}", escape::line(&failure.to_string()))),
+            Ok(_) => {}
+        }
+        let after = self.read_result(request).await?;
+        let wanted = before.instances.iter().filter(|found| found.needs_drain());
+        let wanted: BTreeSet<_> = wanted.map(|found| self.label(found)).collect();
+        for found in &after {
+            let label = self.label(found);
+            if found.is_drained() && wanted.contains(&label) {
+                print_line(&format!("Disabled {label}."));
+            } else if found.needs_drain() && !found.writable {
+                eprint_line(&format!("muster: {label}: you may not change that service"));
+            }
+        }
+        Ok(after)
+    }
+
+    /// Enables one instance at a time.
+    /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
+    async fn enable(&self, instances: &[AddressInstance]) {
+        for found in instances.iter().filter(|found| found.is_drained()) {
+            let request = Request::remove_overrides(&found.instance, &[OverrideField::Enabled]);
+            let stays_disabled = found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
+            match self.client(found).send(&request).await {
+                Ok(()) if stays_disabled => {}
+                Ok(()) => print_line(&format!("Enabled {}.", self.label(found))),
+                Err(failure) => {
+                    let cause = escape::line(&failure.to_string()).to_string();
+                    eprint_line(&format!("muster: {}: {cause}", self.label(found)));
+                    if !matches!(
+                        &*failure.error,
+                        NodeError::Rejected { status, .. } if status.is_client_error()
+                    ) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reports the state that the node has after the changes.
+    fn report(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let (left, done): (Vec<_>, Vec<_>) = instances.iter().partition(|found| self.needs_change(found));
+        let total = instances.len();
+        let outcome = self.outcome();
+        if !left.is_empty() {
+            let names: Vec<_> = left.iter().map(|found| self.label(found)).collect();
+            let count = left.len();
+            return Err(Failure::failed(format!(
+                "{count} of {total} were not {outcome}:\n{}",
+                names.join("\n")
+            )));
+        }
+        self.check_sources(instances)?;
+        let (changed, kept): (Vec<_>, Vec<_>) =
+            done.into_iter().partition(|found| found.instance.values.enabled == self.undo);
+        for found in kept.iter().filter(|_| self.undo) {
+            print_line(&format!("{} stays disabled, as its client registered it.", self.label(found)));
+        }
+        print_line(&format!("{} of {total} at {} are {outcome}.", changed.len(), self.address.0));
+        Ok(())
+    }
+}
+
+pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
+    let DrainArgs { address: (ip, port), server, .. } = arguments;
+    let namespace_id = match &arguments.namespace {
+        Some(argument) => Some(
+            ServiceKey::new(&namespaces::resolve(server, argument).await?, "", "").namespace().to_owned(),
+        ),
+        None => None,
+    };
+    let request =
+        GetAddress { ip: ip.clone(), port: *port, namespace_id, consistency: Some(ReadConsistency::Strong) };
+    let before = server.call(&request).await?.data;
+    if before.instances.is_empty() {
+        let among = if before.complete { "" } else { " in the services that you may read" };
+        return Err(Failure::failed(format!(
+            "there is no instance at this address{among}; see `muster instance list SERVICE`"
+        )));
+    }
+    if arguments.dry_run {
+        for found in before.instances.iter().filter(|found| arguments.needs_change(found)) {
+            let action = if arguments.undo { "enable" } else { "disable" };
+            let obstacle = if found.writable { "" } else { ", but you may not change that service" };
+            print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));
+        }
+        arguments.check_refusals(&before)?;
+        arguments.check_sources(&before.instances)?;
+    } else {
+        let after = if arguments.undo {
+            arguments.enable(&before.instances).await;
+            arguments.read_result(&request).await?
+        } else {
+            arguments.drain(&request, &before).await?
+        };
+        arguments.report(&after)?;
+        let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
+        ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
+    }
+    if before.complete {
+        return Ok(());
+    }
+    Err(Failure::failed(
+        "the address may have more instances, in services that you may not read; pass -n with a namespace \
+         whose services you may all read",
+    ))
+}
