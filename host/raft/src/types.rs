@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["AccessKeepingRoles", "RecordChecks"];
+const NEWEST_COMMANDS: &[&str] = &[];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -179,7 +179,6 @@ mod tests {
     use muster_core::Millis;
     use muster_core::access::AccessCommand;
     use muster_core::audit::{AuditActor, AuditEntry};
-    use muster_core::check_binding::BindingScope;
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
     use muster_core::persist::AuditedCommand;
@@ -217,19 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn only_commands_that_the_previous_release_lacks_need_an_upgraded_cluster() {
-        let scope = Box::new(BindingScope::of_namespace("dev"));
-        let delete_user = Box::new(AccessCommand::DeleteUser { name: "AccessKeepingRoles".into() });
-        for (command, level) in [
-            (register(1.0), MIN_COMMAND_LEVEL),
-            (Command::BindCheck { scope, check: None, evict: None }, MIN_COMMAND_LEVEL),
-            (Command::Access(delete_user.clone()), MIN_COMMAND_LEVEL),
-            (Command::AccessKeepingRoles(delete_user), MAX_COMMAND_LEVEL),
-            (Command::RecordChecks(Vec::new()), MAX_COMMAND_LEVEL),
-        ] {
+    fn commands_of_the_previous_release_need_no_upgraded_cluster() {
+        let delete_user = Box::new(AccessCommand::DeleteUser { name: "amy".into() });
+        for command in
+            [register(1.0), Command::AccessKeepingRoles(delete_user), Command::RecordChecks(Vec::new())]
+        {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
-                assert_eq!(EncodedCommand::new(&command).unwrap().level(), level, "{command:?}");
+                assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
         }
     }

@@ -164,11 +164,11 @@ fn one_command_closes_the_connections_of_a_removed_user() {
 
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
-fn a_role_is_lost_with_a_warning_until_all_members_are_upgraded() {
+fn roles_outlive_their_users_throughout_a_rolling_upgrade() {
     #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
     let release = std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade");
     let mut cluster = Cluster::start_with(3, |config| config.with_program(Some((&release).into())));
-    // The leader comes last, so that one of the older release gets the new command.
+    // The leader comes last, so that one of the older release gets the commands of upgraded members.
     let leader = wait_for_leader(&cluster, 3);
     for step in 1..=3 {
         let upgraded = (leader + step) % 3;
@@ -176,36 +176,29 @@ fn a_role_is_lost_with_a_warning_until_all_members_are_upgraded() {
         cluster.wait_all_ready();
         wait_for_leader(&cluster, 3);
         wait_all_up(&cluster);
-        assert_roles_outlive_users(&cluster, upgraded, step == 3);
+        assert_roles_outlive_users(&cluster, upgraded);
     }
 }
 
-/// Takes the last user from roles through `member`. They must be kept on all members, or be reported as lost.
-pub(super) fn assert_roles_outlive_users(cluster: &Cluster, member: usize, is_kept: bool) {
+/// Takes the last user from roles through `member`. They must be kept on all members.
+pub(super) fn assert_roles_outlive_users(cluster: &Cluster, member: usize) {
     let node = cluster.node(member);
     let access = |line: &str| {
         let arguments: Vec<_> = ["access"].into_iter().chain(line.split(' ')).collect();
         let (status, output) = Process::start(&mut cli(node, &arguments), None).finish(ELECTION_TIMEOUT);
         assert!(status.success(), "{line}: {output}");
-        output
-    };
-    let wait_all_list = |count: usize| {
-        for node in cluster.all() {
-            eventually(SHORT_TIMEOUT, || {
-                let page = node.get("/nacos/v3/auth/permission/list?role=dev").data();
-                ensure(page["totalCount"] == count, || page.to_string())
-            });
-        }
     };
     for removal in ["role unassign dev", "user remove"] {
-        access("role assign dev oidc-group:first");
         access("role assign dev oidc-group:last");
         access("role grant dev vacant:*:* rw");
-        assert!(!access(&format!("{removal} oidc-group:first")).contains("were deleted"));
-        wait_all_list(1);
-        let output = access(&format!("{removal} oidc-group:last"));
-        assert_eq!(output.contains("were deleted"), !is_kept, "{output}");
-        wait_all_list(is_kept.into());
+        access(&format!("{removal} oidc-group:last"));
+        for node in cluster.all() {
+            eventually(SHORT_TIMEOUT, || {
+                let users = node.get("/nacos/v3/auth/role/list?role=dev").data();
+                let permissions = node.get("/nacos/v3/auth/permission/list?role=dev").data();
+                let is_kept = users["totalCount"] == 0 && permissions["totalCount"] == 1;
+                ensure(is_kept, || format!("{users} {permissions}"))
+            });
+        }
     }
-    eventually(SHORT_TIMEOUT, || ensure(is_kept || node.log().contains("vacant:*:* rw"), || node.log()));
 }

@@ -82,7 +82,7 @@ fn each_release_leads_the_other_and_sends_it_a_snapshot() {
         let node = cluster.node(replaced);
         assert!(node.get(format!("{CONFIGS}?dataId=two&group=G")).body == text);
         node.post(format!("{CONFIGS}?dataId=forwarded&group=G&content={leader}")).is(200, "true");
-        super::access::assert_roles_outlive_users(&cluster, new, false);
+        super::access::assert_roles_outlive_users(&cluster, new);
     }
 }
 

@@ -95,8 +95,8 @@ fn rolling_upgrade_from_the_previous_release() {
                     format!("/nacos/v3/admin/muster/check/validate?serviceName=s&healthChecker={checker}");
                 cluster.node(0).post(validate).has(200, "stored");
                 let scope = serde_json::json!({"namespace": format!("bound-{node}")});
-                let binding =
-                    serde_json::json!({"scope": scope, "check": {"healthChecker": {"type": "TCP"}}});
+                let check = serde_json::json!({"healthChecker": {"type": "TCP"}, "readiness": true});
+                let binding = serde_json::json!({"scope": scope, "check": check});
                 let bind = Request::new("POST", "/nacos/v3/admin/muster/check/bindings/bind").json(&binding);
                 cluster.node(0).send(&bind).has(200, "TCP");
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);

@@ -245,11 +245,12 @@ fn deployments_fail_no_call_during_a_rolling_upgrade() {
         site.hide(a);
         traffic.assert_spread(&[b, d], || {
             upgrade(MEMBERS[1]);
-            upgrade(MEMBERS[2]);
-            site.wait_for_passes(&[b, d]);
+            // Readiness works beside a member of the previous release.
             operator.bind("path=/actuator/health --readiness").unwrap();
+            site.wait_for_passes(&[b, d]);
             site.deploy(c);
         });
         traffic.wait_for_spread(&[b, c, d], &[]);
+        traffic.assert_spread(&[b, c, d], || upgrade(MEMBERS[2]));
     });
 }
