@@ -1,8 +1,5 @@
 import { defineConfig } from '@playwright/test';
 
-// Files to leave out. Playwright's own filters do not apply to a project that another depends on.
-const omitted = process.env.CONSOLE_OMIT?.match(/\S+/g) ?? [];
-
 export default defineConfig({
   testDir: 'e2e',
   globalSetup: './e2e/support/demo.ts',
@@ -23,7 +20,7 @@ export default defineConfig({
   // All tests share one demo cluster: first those that look at it, then those that add to it, then those that break it.
   projects: [
     { name: 'views', testMatch: 'views.spec.ts', fullyParallel: true },
-    { name: 'actions', testIgnore: ['views.spec.ts', 'outage.spec.ts', ...omitted], dependencies: ['views'] },
+    { name: 'actions', testIgnore: ['views.spec.ts', 'outage.spec.ts'], dependencies: ['views'] },
     { name: 'outage', testMatch: 'outage.spec.ts', dependencies: ['actions'] },
   ],
 });

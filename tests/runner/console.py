@@ -11,8 +11,6 @@ from .report import LOGS, report
 from .timing import Stopwatch
 
 CONSOLE = ROOT / "host" / "console"
-# The files in e2e that take longest. Only `all-console` runs them.
-SLOW_SPECS = ("config-approval", "config-beta", "config-random", "incidents", "plugins", "script-check")
 
 
 def console_sources() -> None:
@@ -41,16 +39,20 @@ def console_assets() -> None:
             raise CheckError("host/console/dist is outdated: run `npm run build` in host/console, and commit the result")
 
 
-def quick_browser_tests() -> Totals:
-    return browser_tests(omitted=SLOW_SPECS)
+def browser_scenario() -> Totals:
+    """Creates, checks and deletes a service. `npm test` would first build a program that only other scenarios need."""
+    return playwright("npx", "playwright", "test", "e2e/services.spec.ts", "--no-deps")
 
 
-def browser_tests(omitted: tuple[str, ...] = ()) -> Totals:
+def browser_tests() -> Totals:
+    return playwright("npm", "test", "--silent", "--")
+
+
+def playwright(*command: str) -> Totals:
     stopwatch = Stopwatch()
     results = LOGS / "console.json"
     env = {"MUSTER_BIN": str(MUSTER), "CARGO_TARGET_DIR": str(TARGET), "PLAYWRIGHT_JSON_OUTPUT_FILE": str(results)}
-    env["CONSOLE_OMIT"] = " ".join(f"{name}.spec.ts" for name in omitted)
-    run("npm", "test", "--silent", "--", "--reporter=list,json", env=env, cwd=CONSOLE)
+    run(*command, "--reporter=list,json", env=env, cwd=CONSOLE)
     counts = json.loads(results.read_text())["stats"]
     totals = Totals(passed=counts["expected"], skipped=counts["skipped"])
     report("browser_tests", stopwatch.read(), summary=str(totals))

@@ -17,9 +17,8 @@ DESCRIPTION = """\
 Installs what the chosen suites need, builds, and runs them. Each test runs once: nothing is retried.
 
   tests/run             the default suites, which need neither root nor a server
-  tests/run extended    the extended suites, which install servers with apt-get
-  tests/run full        both, with all SDKs and plugin languages, and the long suites
-  tests/run release     full, upgrade, restarts and slow-states; skips the suites that have passed on this commit
+  tests/run extended    the other suites of CI, which install servers with apt-get
+  tests/run release     all suites, except those that have passed on this commit; `full` is another name for it
   tests/run SUITE...    only these"""
 
 
@@ -86,10 +85,11 @@ def summarise(results: list[SuiteResult], seconds: float) -> int:
 
 
 def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
-    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
+    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "release": suites.RELEASE}
+    groups = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.OTHERS + suites.ON_REQUEST}
     listing = "\n\n".join(
-        f"{tier} suites:\n" + "\n".join(f"  {suite.name:15}{suite.summary}" for suite in members)
-        for tier, members in tiers.items()
+        f"{group} suites:\n" + "\n".join(f"  {suite.name:15}{suite.summary}" for suite in members)
+        for group, members in groups.items()
     )
     parser = argparse.ArgumentParser(
         prog="tests/run", description=DESCRIPTION, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -98,10 +98,10 @@ def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
     parser.add_argument("--install", action="store_true", help="only install what the suites need")
     parser.add_argument("--list", action="store_true", help="only print the names of the suites")
     parser.add_argument("--since", metavar="COMMIT", help="with `release`: also skip the suites that passed on COMMIT or later")
-    known = {suite.name: [suite] for members in tiers.values() for suite in members}
-    known |= {**tiers, "full": suites.FULL, "release": suites.RELEASE}
+    known = {suite.name: [suite] for members in groups.values() for suite in members} | tiers
     arguments = parser.parse_args()
-    names = arguments.names or ["default"]
+    names = ["release" if name == "full" else name for name in arguments.names] or ["default"]
+    arguments.names = names
     for name in names:
         if name not in known:
             parser.error(f"unknown suite {name!r}; choose from {', '.join(known)}")

@@ -37,6 +37,8 @@ class Suite:
     summary: str
     # The cores that it reserves: its CPU time divided by its wall time, which the summary of a run prints.
     cores: float | None
+    # the extended suite that is a part of it, and that `release` therefore leaves out
+    covers: str | None = None
     # arguments of tests/install
     tools: tuple[str, ...] = ()
     # end-to-end tests
@@ -50,7 +52,7 @@ class Suite:
     # for its test programs
     environment: tuple[tuple[str, str], ...] = ()
     timeout_seconds: int = programs.TIMEOUT_SECONDS
-    # also the end-to-end tests that no extended suite names
+    # also the end-to-end tests that no other suite names
     runs_remaining_tests: bool = False
     # likewise, the tests of all other packages
     runs_crate_tests: bool = False
@@ -83,17 +85,9 @@ SLOW_SERVERS = tuple(
 )
 # Scenarios that start every SDK.
 EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
-# Tests that compile a long series of plugins, and the slowest rollouts.
-PLUGIN_SERIES = (
-    "cluster::list_rollouts::*_only_when_accepted",
-    "cluster::plugins::subtly_wrong_checks_*",
-    "cluster::rollouts::member_that_was_down_*",
-    "cluster::mutations::wrong_*",
-    "cluster::mutations::*_in_a_hundred_*",
-    "cluster::rollouts::wrong_checks_*",
-    "plugin_check::each_rule_*",
-    "plugin_check::the_bundled_plugins_conform",
-)
+# The tests of `cluster` that compile a series of plugins, or wait for the stages of a rollout.
+SLOW_ROLLOUTS = ("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*")
+ACCIDENT_TOOLS = ("production", "java-2", "go-grpc")
 
 
 def sdk_tests(*sdks: str) -> tuple[str, ...]:
@@ -136,6 +130,7 @@ DEFAULT = [
     ),
 ]
 
+# CI runs these after the default tier. They are chosen by the harm of the faults that they find.
 EXTENDED = [
     Suite(
         "checks",
@@ -179,25 +174,60 @@ EXTENDED = [
     ),
     # These have elections, and leave about half of their cores idle. They come first, so that clippy uses that time.
     Suite(
-        "production",
-        "examples/production: its README, and the manual's commands and recipes",
-        cores=OWN_CORES,
-        tools=("production", "java-2", "go-grpc"),
-        tests=("production::*",),
-        excluded_tests=("production::accidents::*", "production::bindings::*"),
-    ),
-    Suite(
         "cluster",
-        "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
+        "three processes as one cluster: kills, partitions, restarts, member lookups, installing plugins",
         # Beside another suite, a leader can stall for longer than the election timeout.
         cores=OWN_CORES,
         tools=("faketime",),
         tests=("cluster::*",),
-        excluded_tests=PLUGIN_SERIES,
+        excluded_tests=SLOW_ROLLOUTS,
+    ),
+    Suite(
+        "accidents",
+        "the accident drill with seven seeds: kills, power cuts, a full disk, a freeze, a faulty lookup",
+        cores=OWN_CORES,
+        tools=ACCIDENT_TOOLS,
+        tests=("production::accidents::*",),
+        # The log then shows each seed as it runs.
+        environment=(("RUST_TEST_NOCAPTURE", "1"),),
+    ),
+    # These use about one core each.
+    Suite(
+        "sdks",
+        "every feature of the Java 1.4, Java 2 and Go SDKs; logins and TLS; the admin SDK",
+        cores=1,
+        tools=tuple(tool for tool in SDK_TOOLS if tool not in ("rust-grpc", "node-http")),
+        tests=sdk_tests("java-http", "java-2", "go-grpc"),
+        excluded_tests=EVERY_SDK,
+    ),
+    Suite(
+        "tutorial",
+        "one plugin from `muster plugin new` to a live verdict",
+        cores=1,
+        tests=("tutorial::tutorial_works_*",),
+    ),
+    Suite(
+        "browser",
+        "the web console's types, lint and committed assets, and the service pages in Chromium",
+        cores=OWN_CORES,
+        tools=("console",),
+        steps=(console.console_sources, console.console_assets, console.browser_scenario),
+    ),
+]
+
+# Run each of these when its area changes. `tests/run release` runs them all.
+OTHERS = [
+    Suite(
+        "production",
+        "examples/production: its README, and the manual's commands and recipes",
+        cores=OWN_CORES,
+        tools=ACCIDENT_TOOLS,
+        tests=("production::*",),
+        excluded_tests=("production::accidents::*", "production::bindings::*"),
     ),
     Suite(
         "manual",
-        "the commands of the manual, except those that `production` and `authoring` run",
+        "the commands of the manual, except those that `production` and `tutorial` run",
         cores=OWN_CORES,
         scales=True,
         tools=("dns", "oci-registry", "postgresql", "recipes", "toolchains"),
@@ -214,22 +244,23 @@ EXTENDED = [
         tests=("servers::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
         excluded_tests=("servers::states::*",),
     ),
-    # These use about one core each. The longest come first, so that all end together.
     Suite(
-        "sdks",
-        "every feature of the Java 1.4, Java 2 and Go SDKs; logins and TLS; the admin SDK",
-        cores=1,
-        tools=tuple(tool for tool in SDK_TOOLS if tool not in ("rust-grpc", "node-http")),
-        tests=sdk_tests("java-http", "java-2", "go-grpc"),
-        excluded_tests=EVERY_SDK,
+        "all-sdks",
+        "every feature of nine unmodified SDKs in five languages, and the compatibility matrix",
+        covers="sdks",
+        cores=OWN_CORES,
+        tools=SDK_TOOLS,
+        tests=sdk_tests(*SDKS),
+        build=(scenarios.clear_sdk_results,),
+        steps=(scenarios.compatibility_matrix,),
     ),
     Suite(
         "authoring",
-        "the plugin tutorial, templates and conformance",
-        cores=1,
+        "the plugin tutorial, the templates, and `plugin check` with every rule",
+        covers="tutorial",
+        cores=OWN_CORES,
         scales=True,
         tests=("tutorial::*", "plugin_check::*"),
-        excluded_tests=PLUGIN_SERIES,
     ),
     Suite(
         "cli",
@@ -241,18 +272,19 @@ EXTENDED = [
     ),
     Suite(
         "languages",
-        "a plugin in C, and one that misbehaves at random",
-        cores=1,
+        "plugins in Rust, C, Go, JavaScript and Python, and one that misbehaves at random",
+        cores=OWN_CORES,
         tools=("toolchains",),
-        tests=("probes::projects::*_in_c_*", "probes::chaos::*"),
+        tests=("probes::*",),
+        before=(scenarios.example_probes,),
     ),
-    # These keep two cores busy.
     Suite(
         "console",
-        "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
+        "every page and most actions of the web console in Chromium",
+        covers="browser",
         cores=OWN_CORES,
         tools=("console", "nginx", "ldap", "prometheus"),
-        steps=(console.console_sources, console.console_assets, console.quick_browser_tests),
+        steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
     Suite(
         "spring",
@@ -262,37 +294,6 @@ EXTENDED = [
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", cores=OWN_CORES, tools=("dubbo",), tests=("dubbo::*",)),
-]
-
-# These do not fit into CI's time. In `tests/run full`, each replaces the extended suite of which it is the complete form.
-COMPLETE = {
-    "sdks": Suite(
-        "all-sdks",
-        "every feature of nine unmodified SDKs in five languages, and the compatibility matrix",
-        cores=OWN_CORES,
-        tools=SDK_TOOLS,
-        tests=sdk_tests(*SDKS),
-        build=(scenarios.clear_sdk_results,),
-        steps=(scenarios.compatibility_matrix,),
-    ),
-    "console": Suite(
-        "all-console",
-        "the web console, with its slow scenarios",
-        cores=OWN_CORES,
-        tools=("console", "nginx", "ldap", "prometheus"),
-        steps=(console.console_sources, console.console_assets, console.browser_tests),
-    ),
-    "languages": Suite(
-        "all-languages",
-        "plugins in Rust, C, Go, JavaScript and Python",
-        cores=OWN_CORES,
-        tools=("toolchains",),
-        tests=("probes::*",),
-        before=(scenarios.example_probes,),
-    ),
-}
-# Neither do these, which `tests/run full` adds.
-LONG = [
     Suite(
         "states",
         "checks and recipes against real servers in their bad states",
@@ -321,26 +322,22 @@ LONG = [
     ),
     Suite(
         "bench",
-        "the benchmarks' own tests",
+        "the benchmarks' own tests, and their short form, which shows that they run",
         cores=OWN_CORES,
-        build=(scenarios.build_benchmark_tests,),
-        steps=(scenarios.benchmark_tests,),
+        tools=("nftables",),
+        build=(scenarios.build_benchmark_tests, scenarios.build_benchmarks),
+        steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
     ),
     Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
     Suite("seeds", "more seeds of the cluster simulation", cores=BACKGROUND, steps=(scenarios.simulation_seeds,)),
+    Suite("rollouts", "rollouts in a cluster, also of generated wrong plugins", cores=OWN_CORES, tests=SLOW_ROLLOUTS),
     Suite(
-        "plugin-series",
-        "rollouts of generated wrong plugins; `plugin check` with every rule, and on all bundled plugins",
-        cores=OWN_CORES,
-        tests=PLUGIN_SERIES,
-    ),
-    Suite(
-        "accidents",
+        "all-accidents",
         "the accident drill with every kind of fault",
+        covers="accidents",
         cores=OWN_CORES,
-        tools=("production", "java-2", "go-grpc"),
+        tools=ACCIDENT_TOOLS,
         tests=("production::accidents::*",),
-        # The log then shows each seed as it runs.
         environment=(("SEEDS", "all"), ("RUST_TEST_NOCAPTURE", "1")),
         timeout_seconds=60 * 60,
     ),
@@ -358,19 +355,6 @@ LONG = [
         tools=("spring-gateway",),
         tests=("clients::gateway::*",),
     ),
-    Suite(
-        "short-bench",
-        "the short form of the benchmarks, which shows that they run",
-        cores=OWN_CORES,
-        tools=("nftables",),
-        build=(scenarios.build_benchmarks,),
-        steps=(scenarios.short_benchmarks,),
-    ),
-]
-FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED] + LONG
-
-# `tests/run release` adds these.
-BEFORE_RELEASE = [
     Suite(
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
@@ -394,12 +378,10 @@ BEFORE_RELEASE = [
         steps=(last_release.rolling_upgrade,),
     ),
 ]
-RELEASE = FULL + BEFORE_RELEASE
+RELEASE = [suite for suite in DEFAULT + EXTENDED + OTHERS if all(other.covers != suite.name for other in OTHERS)]
 
+# These are in no tier, because they download compilers or advisories from the internet.
 ON_REQUEST = [
-    *COMPLETE.values(),
-    *LONG,
-    *BEFORE_RELEASE,
     Suite(
         "platforms",
         "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
@@ -454,13 +436,13 @@ HEAVY_THREADS = 2
 # Tests that start many clusters, or need a quiet machine. They run last, and alone.
 EXCLUSIVE = ("production::accidents::*", "cluster::forwarding::*")
 
-
-EXTENDED_TESTS = [pattern for suite in EXTENDED + ON_REQUEST for pattern in suite.tests]
+# The tests that the default tier leaves to other suites.
+NAMED_TESTS = [pattern for suite in EXTENDED + OTHERS for pattern in suite.tests]
 
 
 def needs_program(suite: Suite, name: str) -> bool:
     """Returns whether `suite` may run a test of this program, apart from `runs_crate_tests`."""
-    has_remaining = suite.runs_remaining_tests and programs.is_end_to_end(name) and f"{name}::*" not in EXTENDED_TESTS
+    has_remaining = suite.runs_remaining_tests and programs.is_end_to_end(name) and f"{name}::*" not in NAMED_TESTS
     return has_remaining or any(pattern.startswith(f"{name}::") for pattern in suite.tests)
 
 
@@ -470,7 +452,7 @@ def select(suite: Suite, program: Program, load: Load) -> list[str]:
     tests -= set(program.matching(suite.excluded_tests))
     takes_remaining = suite.runs_remaining_tests if programs.is_end_to_end(program.name) else suite.runs_crate_tests
     if takes_remaining:
-        tests |= set(program.tests) - set(program.matching(EXTENDED_TESTS))
+        tests |= set(program.tests) - set(program.matching(NAMED_TESTS))
     loads = dict.fromkeys(program.matching(CPU_HEAVY), Load.HEAVY) | dict.fromkeys(program.matching(EXCLUSIVE), Load.EXCLUSIVE)
     return sorted(test for test in tests if loads.get(test, Load.LIGHT) is load)
 

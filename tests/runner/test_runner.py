@@ -128,6 +128,14 @@ class InstallTest(TemporaryDirectoryTest):
     def test_the_default_tier_installs_only_python_sdks(self):
         self.assertEqual({tool for suite in suites.DEFAULT for tool in suite.tools}, {"python-http", "python-3"})
 
+    def test_ci_runs_the_accident_drill_with_its_default_seeds(self):
+        drills = [suite for suite in suites.EXTENDED if "production::accidents::*" in suite.tests]
+        self.assertEqual([dict(suite.environment).get("SEEDS") for suite in drills], [None])
+
+    def test_release_has_every_suite_or_its_complete_form(self):
+        names = {name for suite in suites.RELEASE for name in (suite.name, suite.covers) if name}
+        self.assertEqual(names, {suite.name for suite in suites.DEFAULT + suites.EXTENDED + suites.OTHERS})
+
     def test_a_package_is_announced_first_and_may_remove_no_other(self):
         for name in ("bash", "dirname", "env", "mkdir", "tail"):
             (self.directory / name).symlink_to(shutil.which(name))

@@ -6,7 +6,7 @@ use std::collections::{HashSet, VecDeque};
 use std::fmt;
 
 /// A rolling restart, a kill, a full disk, a freeze, two power cuts, and a restart of a member that the
-/// address server omits. The suite `accidents` runs `all`.
+/// address server omits. CI runs these, and the suite `all-accidents` runs `all`.
 pub(super) const DEFAULT_SEEDS: &str = "6,8,10,79,17,40,lookup-0";
 /// The number of lookup seeds in `all`: each defect with two lookups and two kinds of restart.
 const LOOKUP_SEEDS: usize = 2 * DEFECTS.len();
