@@ -5,6 +5,7 @@
 //! repeat and hide a bug in the server.
 
 pub mod approval;
+pub mod cli;
 pub mod client;
 pub mod clock;
 pub mod cluster;
@@ -30,6 +31,7 @@ pub mod process;
 pub mod production;
 pub mod proxy;
 pub mod redis;
+pub mod requests;
 pub mod secrets;
 pub mod sse;
 pub mod target;

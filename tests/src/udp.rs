@@ -1,11 +1,15 @@
 //! A subscriber of the UDP push of Nacos 1.x.
 
 use crate::wait::Stopwatch;
+use crate::{Http, Request};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::io::Read;
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
+
+/// The user agent of a client that takes UDP pushes.
+pub const JAVA_1_AGENT: &str = "Nacos-Java-Client:v1.4.3";
 
 /// One pushed datagram.
 #[derive(Clone, Debug)]
@@ -73,6 +77,21 @@ impl Default for Subscriber {
 }
 
 impl Subscriber {
+    /// Subscribes a new socket to `service`. `extra` is appended to the query.
+    #[track_caller]
+    pub fn subscribe(node: &Http, service: &str, agent: &str, extra: &str) -> Self {
+        let subscriber = Self::new();
+        subscriber.renew(node, service, agent, extra);
+        subscriber
+    }
+
+    /// Repeats the query of [`Subscriber::subscribe`].
+    #[track_caller]
+    pub fn renew(&self, node: &Http, service: &str, agent: &str, extra: &str) {
+        let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1{extra}", self.port());
+        node.send(&Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}")).agent(agent)).json();
+    }
+
     /// Binds a free loopback port.
     pub fn new() -> Self {
         Self { socket: UdpSocket::bind("127.0.0.1:0").expect("a free port") }

@@ -2,6 +2,7 @@
 //! with Nacos's SQL statement. Bad states are in `servers/states`, and the failover in `servers/failover.rs`.
 
 use muster_tests::maria::MariaDb;
+use muster_tests::requests::register_persistent;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, never, tls};
 use serde_json::{Value, json};
@@ -46,11 +47,6 @@ fn service(name: &str, checker: &Value) {
     let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
     let checker = encode(&checker.to_string());
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-}
-
-fn register(service: &str, port: u16, healthy: bool) {
-    let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy={healthy}");
-    node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
 }
 
 /// Returns the actual health of an instance.
@@ -112,7 +108,7 @@ fn replication_is_reported_to_an_account_that_may_see_it() {
         ("ring-db", "writable-replica", "primary"),
     ] {
         service(name, &json!({"type": "MYSQL", "user": "monitor", "pwd": PASSWORD, key: value}));
-        register(name, replica.port, true);
+        register_persistent(node(), name, replica.port, true);
     }
     let wait_for = |service: &str, expected: Value| {
         eventually(secs(60), || {
@@ -139,7 +135,7 @@ fn a_wrong_password_is_inconclusive() {
     let server = server(31, &[]);
     for (name, healthy) in [("locked-well", true), ("locked-ill", false)] {
         service(name, &json!({"type": "MYSQL", "user": "probe", "pwd": "wrong-password-f00"}));
-        register(name, server.port, healthy);
+        register_persistent(node(), name, server.port, healthy);
     }
     let before = denied_logins(&server);
     eventually(secs(60), || {
@@ -167,7 +163,7 @@ fn any_certificate_is_accepted_without_verification() {
     let (certificate, key) = (file("version-1.pem"), file("key.pem"));
     let server = server(44, &[&format!("--ssl-cert={certificate}"), &format!("--ssl-key={key}")]);
     service("old-tls-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "tls": "required"}));
-    register("old-tls-db", server.port, false);
+    register_persistent(node(), "old-tls-db", server.port, false);
     wait_health("old-tls-db", server.port, true, secs(25));
     wait_role("old-tls-db", server.port, "primary");
     assert!(counter(&server, "Ssl_finished_accepts") > 0, "it was not encrypted");
@@ -235,7 +231,7 @@ fn assert_session_is_reused(server: &MariaDb) {
 fn n295_nacos_statement_gives_nacos_verdict() {
     let server = server(51, &["--read-only=1"]);
     service("nacos-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": NACOS_STATEMENT}));
-    register("nacos-db", server.port, true);
+    register_persistent(node(), "nacos-db", server.port, true);
     wait_health("nacos-db", server.port, false, secs(30));
     let last = last_probe("nacos-db", server.port);
     assert_eq!((&last["outcome"], &last["code"]), (&json!("failed"), &json!("mysql.read-only")));
@@ -249,17 +245,17 @@ fn n295_nacos_statement_gives_nacos_verdict() {
 fn n296_a_bad_login_with_nacos_statement_is_unhealthy_at_once() {
     let name = "refused-db";
     service(name, &json!({"type": "MYSQL", "user": "probe", "pwd": "nonsense-1", "cmd": NACOS_STATEMENT}));
-    register(name, shared_server().port, true);
+    register_persistent(node(), name, shared_server().port, true);
     wait_health(name, shared_server().port, false, secs(15));
 }
 
 #[test]
 fn n296_bad_sql_is_unhealthy_at_once() {
     service("bad-sql-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": "selekt 1"}));
-    register("bad-sql-db", shared_server().port, true);
+    register_persistent(node(), "bad-sql-db", shared_server().port, true);
     wait_health("bad-sql-db", shared_server().port, false, secs(15));
     service("sql-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": "select 1"}));
-    register("sql-db", shared_server().port, false);
+    register_persistent(node(), "sql-db", shared_server().port, false);
     wait_health("sql-db", shared_server().port, true, secs(25));
 }
 
@@ -272,7 +268,7 @@ fn n297_the_instance_port_is_used_whatever_the_check_port() {
     let query =
         format!("serviceName={name}&clusterName=DEFAULT&checkPort={closed}&useInstancePort4Check=false");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-    register(name, shared_server().port, false);
+    register_persistent(node(), name, shared_server().port, false);
     wait_health(name, shared_server().port, true, secs(25));
 }
 

@@ -10,6 +10,7 @@ mod projects;
 
 use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::process::{build_dir, run};
+use muster_tests::requests::register_persistent;
 use muster_tests::target::BlackHole;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually};
@@ -72,12 +73,6 @@ fn put_checker(service: &str, language: &str, settings: &Value) -> muster_tests:
     checker["type"] = format!("LINE-{language}").into();
     let query = format!("serviceName={service}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&checker.to_string())))
-}
-
-#[track_caller]
-fn register(service: &str, port: u16) {
-    let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
-    node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
 }
 
 /// Returns the actual health of the only instance.
@@ -212,7 +207,7 @@ fn every_language_gives_the_same_verdicts() {
     for language in LANGUAGES {
         for (target, case) in &targets {
             service(&service_name(language, case), language, &case.settings);
-            register(&service_name(language, case), target.port);
+            register_persistent(node(), &service_name(language, case), target.port, false);
         }
     }
     for language in LANGUAGES {
@@ -241,7 +236,7 @@ fn every_language_distinguishes_connection_failures() {
         for (scenario, port) in [("refused", closed_port), ("hole", hole.port), ("hung", hung.port)] {
             let settings = if scenario == "hole" { json!({"connect-timeout": 300}) } else { json!({}) };
             service(&service_name(scenario), language, &settings);
-            register(&service_name(scenario), port);
+            register_persistent(node(), &service_name(scenario), port, false);
         }
     }
     for language in LANGUAGES {
@@ -276,7 +271,7 @@ fn instance_health_follows_the_target_response() {
     };
     for language in LANGUAGES {
         service(&service_name(language), language, &json!({}));
-        register(&service_name(language), target.port);
+        register_persistent(node(), &service_name(language), target.port, false);
     }
     wait_all_health(true);
     target.set_script(LineScript::respond("-MASTERDOWN\r\n"));

@@ -31,6 +31,21 @@ const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Setup request of a naming client, as the Go SDK sends it (no ability table).
 pub const SETUP: &str = r#"{"headers":{},"clientVersion":"Nacos-Go-Client:v2.3.5","tenant":"","labels":{"source":"sdk","module":"naming","AppName":"orders-app"},"clientAbilities":{},"module":"internal"}"#;
 
+/// Returns the body of a request that subscribes to `service` in the default namespace and group.
+pub fn subscription(service: &str, clusters: &str) -> String {
+    let body = serde_json::json!({
+        "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service,
+        "subscribe": true, "clusters": clusters,
+    });
+    body.to_string()
+}
+
+/// Returns the setup of an application with the label `zone`, as the SDKs send it.
+pub fn setup_in_zone(zone: &str) -> String {
+    let labels = serde_json::json!({"source": "sdk", "module": "naming", "app_zone": zone});
+    serde_json::json!({"clientVersion": "Nacos-Java-Client:v2.4.2", "labels": labels}).to_string()
+}
+
 /// Returns the runtime shared by all clients in this process.
 pub fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
@@ -270,6 +285,12 @@ impl Grpc {
         self.shared.send(&payload);
         self.wait_registered();
         self
+    }
+
+    /// Sends a [`subscription`], and asserts its success.
+    #[track_caller]
+    pub fn subscribe(&self, service: &str, clusters: &str) {
+        self.call("SubscribeServiceRequest", &subscription(service, clusters)).ok("SubscribeServiceResponse");
     }
 
     /// Ends the stream, as an SDK does when it is shut down.

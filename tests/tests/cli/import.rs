@@ -5,6 +5,7 @@ use muster_tests::login::{UserSession, admin_password, log_in, start_with_auth, 
 use muster_tests::node::binary;
 use muster_tests::process::{Process, run, wait_for_line};
 use muster_tests::proxy::Proxy;
+use muster_tests::requests::publish;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, encode, eventually};
 use serde_json::{Value, json};
@@ -82,10 +83,6 @@ fn content(node: &Node, query: &str) -> Option<String> {
     let reply = node.get(format!("/nacos/v1/cs/configs?group=G&dataId={query}"));
     assert!(matches!(reply.status, 200 | 404), "{}", reply.body);
     (reply.status == 200).then_some(reply.body)
-}
-
-fn publish(node: &Node, data_id: &str, content: &str) {
-    node.post(format!("/nacos/v1/cs/configs?group=G&dataId={data_id}&content={content}")).is(200, "true");
 }
 
 fn history(node: &Node, data_id: &str) -> Vec<String> {

@@ -2,16 +2,16 @@
 
 use super::DEADLINE;
 use super::import::{count, import, import_json, start};
+use muster_tests::cli::muster_at;
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, cli, run_cli, start_with_auth};
 use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD, PASSWORD_HASH};
-use muster_tests::node::binary;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, wait_for_line};
+use muster_tests::requests::{publish, publish_with};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, eventually};
 use serde_json::{Value, json};
-use std::process::Command;
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
@@ -26,10 +26,7 @@ fn link(node: &Node, line: &str) -> Process {
 }
 
 fn try_muster(node: &Node, line: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(binary());
-    command.args(line.split(' ')).args(["--server", &format!("http://127.0.0.1:{}", node.port())]);
-    let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
-    (status.code(), output)
+    muster_at(node, &line.split(' ').collect::<Vec<_>>())
 }
 
 /// Asserts that a command prints `text` and exits with `code`.
@@ -55,10 +52,6 @@ fn wait_for_listing(node: &Node, text: &str, is_listed: bool) -> String {
         let (code, output) = try_muster(node, "migration status");
         ensure(code == Some(0) && output.contains(text) == is_listed, || output.clone()).map(|()| output)
     })
-}
-
-fn publish(node: &Node, name: &str, content: &str) {
-    node.post(format!("{CONFIGS}?group=G&dataId={name}&content={content}")).is(200, "true");
 }
 
 fn content(node: &Node, name: &str) -> Option<String> {
@@ -380,7 +373,7 @@ fn a_write_that_nacos_2_does_not_store_is_left_out() {
     publish(&node, "c0", "1");
     let link = link_mock(&node, &nacos, " --writable muster");
     wait_for_line(&link.log, "caught up", DEADLINE);
-    publish(&node, "c0", "a%2Bb&type=yaml&config_tags=x");
+    publish_with(&node, "c0", "a+b", "&type=yaml&config_tags=x");
     assert!(
         wait_for_line(&link.log, "incomplete", DEADLINE)
             .contains("Nacos accepted it, but has another content")

@@ -1,9 +1,10 @@
 //! Common user errors: each gets a specific diagnostic, and none prevents a node from starting.
 
 use super::DEADLINE;
+use muster_tests::cli::muster;
 use muster_tests::dns::DnsServer;
 use muster_tests::node::binary;
-use muster_tests::process::{Process, run};
+use muster_tests::process::run;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
@@ -25,12 +26,6 @@ fn write(dir: &Path, name: &str, text: impl AsRef<[u8]>) -> String {
     let path = dir.join(name);
     std::fs::write(&path, text).expect("written");
     path.to_string_lossy().into_owned()
-}
-
-fn muster(arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(binary());
-    let (status, output) = Process::start(command.args(arguments), None).finish(DEADLINE);
-    (status.code(), output)
 }
 
 #[test]

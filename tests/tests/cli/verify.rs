@@ -2,6 +2,7 @@
 
 use super::import::{import, import_json};
 use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::requests::publish_with;
 use muster_tests::{Config, Node, encode};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -105,12 +106,6 @@ impl Nacos {
     }
 }
 
-fn publish(node: &Node, tenant: &str, data_id: &str, content: &str) {
-    let target =
-        format!("/nacos/v1/cs/configs?tenant={tenant}&group=G&dataId={data_id}&content={}", encode(content));
-    node.post(target).is(200, "true");
-}
-
 /// Returns one of the lists of a verification, as `NAME: REASON`.
 fn findings(result: &Value, list: &str) -> Vec<String> {
     let line =
@@ -136,7 +131,7 @@ fn every_kind_of_difference_in_configurations_is_named() {
     let mut nacos = Nacos::default();
     for (tenant, data_id, theirs, ours) in configs {
         nacos.configs.extend(theirs.map(|content| (tenant, data_id.into(), content)));
-        ours.inspect(|content| publish(&node, tenant, data_id, content));
+        ours.inspect(|content| publish_with(&node, data_id, content, &format!("&tenant={tenant}")));
     }
     let result = import_json(&node, 1, &format!("{} --verify", nacos.start()));
     assert_eq!(
@@ -232,7 +227,7 @@ fn only_what_lasts_is_reported_and_unreadable_items_fail() {
     let node = Node::start();
     let mut nacos = Nacos::default();
     for data_id in ["changing", "busy", "broken"] {
-        publish(&node, "", data_id, "new");
+        publish_with(&node, data_id, "new", "&tenant=");
         nacos.configs.push(("", data_id.into(), "new"));
     }
     nacos.interruptions = vec![
@@ -258,7 +253,7 @@ fn only_what_lasts_is_reported_and_unreadable_items_fail() {
 #[test]
 fn selections_pages_and_function_modes_are_respected() {
     let node = Node::start();
-    publish(&node, "dev", "a", "1");
+    publish_with(&node, "a", "1", "&tenant=dev");
     let mut configs = vec![("dev", "a".into(), "1"), ("dev", "org.Shop:1.0::provider:shop".into(), "{}")];
     configs.extend((0..401).map(|number| ("large", format!("c{number}"), "1")));
     let nacos = Nacos { configs, function_mode: Some("config"), ..Nacos::default() };
@@ -292,7 +287,7 @@ fn verification_runs_after_an_import_through_the_v3_api() {
         (&json!(true), &json!(1))
     );
 
-    publish(&node, "dev", "b", "1");
+    publish_with(&node, "b", "1", "&tenant=dev");
     let metadata =
         encode(r#"{"preserved.heart.beat.timeout":"600000","preserved.ip.delete.timeout":"600000"}"#);
     node.post(format!(

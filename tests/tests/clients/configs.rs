@@ -3,8 +3,9 @@
 use crate::common::{SHORT_TIMEOUT, node, pair, secs};
 use muster_tests::client::{Client, ScenarioResult, Sdk};
 use muster_tests::ports::free_port;
+use muster_tests::requests::publish_with;
 use muster_tests::wait::{ensure, pause};
-use muster_tests::{Config, Node, Proxy, encode, eventually, name};
+use muster_tests::{Config, Node, Proxy, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
@@ -16,8 +17,7 @@ fn get_config(node: &Node, id: &str) -> muster_tests::Reply {
 }
 
 fn publish(node: &Node, id: &str, text: &str) {
-    let query = format!("dataId={id}&group=G&type=yaml&content={}", encode(text));
-    node.post(format!("/nacos/v1/cs/configs?{query}")).is(200, "true");
+    publish_with(node, id, text, "&type=yaml");
 }
 
 #[track_caller]

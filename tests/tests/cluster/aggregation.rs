@@ -1,6 +1,6 @@
 //! Operator routes aggregate over the cluster on every member, and name the members that did not respond.
 
-use muster_tests::grpc::SETUP;
+use muster_tests::grpc::{SETUP, subscription};
 use muster_tests::login::{UserSession, bootstrap_admin};
 use muster_tests::node::binary;
 use muster_tests::observe::{ELECTION_TIMEOUT, raft_metadata, wait_all_up, wait_for_leader};
@@ -106,7 +106,7 @@ fn all_name_the_probing_member_and_show_its_history(cluster: &Cluster) {
 fn subscribers_are_merged_then_paged(cluster: &Cluster) {
     let service = name("pay");
     let clients = [0, 1, 1].map(|index| connect(cluster.node(index)));
-    clients.iter().for_each(|client| subscribe(client, &service, ""));
+    clients.iter().for_each(|client| client.subscribe(&service, ""));
     let udp = Subscriber::new();
     let v1 = format!("/nacos/v1/ns/service/subscribers?serviceName={service}");
     let v3 = format!("/nacos/v3/admin/ns/service/subscribers?serviceName={service}");
@@ -140,7 +140,7 @@ fn a_connection_is_explained_by_its_member(cluster: &Cluster) {
     let service = name("pay");
     let client = connect(cluster.node(1));
     register(&client, &service);
-    subscribe(&client, &service, "SH");
+    client.subscribe(&service, "SH");
     for index in cluster.running() {
         eventually(DEADLINE, || {
             let (node, holder) = (cluster.node(index), address_of(cluster, index, 1));
@@ -234,7 +234,7 @@ fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
     let (node, isolated) = (cluster.node(queried), (queried + 1) % 3);
     let service = name("pay");
     let clients = [queried, isolated].map(|index| connect(cluster.node(index)));
-    clients.iter().for_each(|client| subscribe(client, &service, ""));
+    clients.iter().for_each(|client| client.subscribe(&service, ""));
     register(&clients[1], &service);
     let explain = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.7&port=80");
     eventually(DEADLINE, || ensure(node.get(&explain).status == 200, || "not replicated".into()));
@@ -326,17 +326,6 @@ fn register(client: &Grpc, service: &str) {
         "instance": {"ip": "127.0.0.7", "port": 80, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true},
     });
     client.call("InstanceRequest", &body.to_string()).ok("InstanceResponse");
-}
-
-fn subscription(service: &str, clusters: &str) -> String {
-    let body = json!({
-        "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service, "subscribe": true, "clusters": clusters,
-    });
-    body.to_string()
-}
-
-fn subscribe(client: &Grpc, service: &str, clusters: &str) {
-    client.call("SubscribeServiceRequest", &subscription(service, clusters)).ok("SubscribeServiceResponse");
 }
 
 /// Returns the `data` of a response, whatever its status.

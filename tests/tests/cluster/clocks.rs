@@ -5,19 +5,15 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::observe::{SHORT_TIMEOUT, wait_all_list_ports, wait_for_leader};
 use muster_tests::process::run;
+use muster_tests::requests::publish;
 use muster_tests::wait::{ensure, now_ms};
-use muster_tests::{Cluster, Config, Node, Request, eventually, never};
+use muster_tests::{Cluster, Config, Node, eventually, never};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
 
 const YEAR: i64 = 365 * DAY;
 const HISTORY: &str = "/nacos/v3/admin/muster/history/instances?serviceName=orders";
-
-fn publish(node: &Node, data_id: &str, content: usize) {
-    let form = format!("dataId={data_id}&group=G&content={content}");
-    node.send(&Request::new("POST", "/nacos/v1/cs/configs").form(form)).is(200, "true");
-}
 
 fn history_length(node: &Node, data_id: &str) -> Value {
     node.get(format!("/nacos/v1/cs/history?search=accurate&dataId={data_id}&group=G")).json()["totalCount"]
@@ -53,13 +49,13 @@ fn instance(port: u16) -> String {
 fn a_standalone_node_follows_its_clock_and_keeps_its_history() {
     let clock = FakeClock::new();
     let node = Node::with(clock.apply(Config::new()));
-    (0..5).for_each(|content| publish(&node, "kept", content));
+    (0..5).for_each(|content| publish(&node, "kept", &content.to_string()));
     node.post(instance(1)).ok();
     let mut last_list_time = 0;
     for (offset, port) in [(YEAR, 2), (0, 3), (-YEAR, 4), (0, 5)] {
         clock.set_offset(offset);
         wait_for_date(&node, offset);
-        publish(&node, "other", port.into());
+        publish(&node, "other", &port.to_string());
         assert_eq!(history_length(&node, "kept"), 5);
 
         node.post(instance(port)).ok();
@@ -98,13 +94,13 @@ fn the_other_members_outvote_a_wrong_clock() {
     let mut cluster = Cluster::start_with_clocks(&clocks);
     let leader = wait_for_leader(&cluster, 3);
     let follower = (leader + 1) % 3;
-    (0..5).for_each(|content| publish(cluster.node(leader), "kept", content));
+    (0..5).for_each(|content| publish(cluster.node(leader), "kept", &content.to_string()));
 
     let mut ports = Vec::new();
     let mut check = |cluster: &Cluster, wrong: usize| {
         let (node, port) = (cluster.node(wrong), u16::try_from(ports.len()).unwrap() + 1);
         wait_for_date(node, 0);
-        publish(node, "other", port.into());
+        publish(node, "other", &port.to_string());
         assert_eq!(history_length(node, "kept"), 5);
         let stored = node.get("/nacos/v1/cs/configs?show=all&dataId=other&group=G").json();
         assert!(is_near(&stored["modifyTime"], 0), "{stored}");

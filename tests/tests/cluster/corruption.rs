@@ -1,24 +1,18 @@
 //! Data file corruption: corrupt data is never served or copied, the finding is reported and persisted, and
 //! the member can be rebuilt.
 
-use muster_tests::node::{binary, command};
+use muster_tests::cli::muster;
+use muster_tests::node::command;
 use muster_tests::observe::wait_for_leader;
 use muster_tests::process::Process;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, eventually};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
-use std::process::Command;
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 const CONFIGS: &str = "/nacos/v1/cs/configs";
-
-/// Returns the exit code and both outputs.
-fn muster(arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(binary()).args(arguments).output().expect("muster starts");
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
-}
 
 fn url(node: &Node) -> String {
     format!("http://127.0.0.1:{}/nacos", node.port())

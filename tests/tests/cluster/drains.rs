@@ -1,8 +1,9 @@
 //! The leader decides drains one at a time, whichever members receive them.
 
-use crate::lookup::muster;
+use muster_tests::Cluster;
+use muster_tests::cli::muster_at;
 use muster_tests::observe::{ports_strong, wait_all_up, wait_for_leader};
-use muster_tests::{Cluster, Node};
+use muster_tests::requests::register;
 use std::sync::Barrier;
 
 fn start() -> Cluster {
@@ -12,11 +13,6 @@ fn start() -> Cluster {
     cluster
 }
 
-fn register(node: &Node, service: &str, ip: &str, port: usize) {
-    node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port={port}&ephemeral=false"))
-        .ok();
-}
-
 #[test]
 fn simultaneous_drains_through_all_members_leave_one_instance() {
     let cluster = start();
@@ -24,7 +20,7 @@ fn simultaneous_drains_through_all_members_leave_one_instance() {
         let ip = format!("127.0.0.{round}");
         let services = ["orders", "stock"].map(|name| format!("{name}-{round}"));
         for service in &services {
-            (1..=6).for_each(|port| register(cluster.node(0), service, &ip, port));
+            (1..=6).for_each(|port| register(cluster.node(0), service, &ip, port, "&ephemeral=false"));
         }
         let barrier = &Barrier::new(6);
         let mut statuses = std::thread::scope(|scope| {
@@ -53,14 +49,14 @@ fn a_follower_drains_many_services_beside_a_frozen_member() {
     // More than one batch of reads and of writes.
     for service in 0..70 {
         for ip in ["127.0.0.5", "127.0.0.6"] {
-            register(cluster.node(leader), &format!("service-{service}"), ip, 80);
+            register(cluster.node(leader), &format!("service-{service}"), ip, 80, "&ephemeral=false");
         }
     }
     let follower = cluster.node((leader + 1) % 3);
     cluster.node((leader + 2) % 3).pause_while(|| {
-        let (code, text) = muster(follower, &["instance", "drain", "127.0.0.5"]);
+        let (code, text) = muster_at(follower, &["instance", "drain", "127.0.0.5"]);
         assert!(code == Some(0) && text.contains("70 of 70") && !text.contains("warning"), "{text}");
-        let (code, text) = muster(follower, &["instance", "drain", "127.0.0.6"]);
+        let (code, text) = muster_at(follower, &["instance", "drain", "127.0.0.6"]);
         assert!(code == Some(1) && text.contains("1 disabled), and 50 more"), "{text}");
     });
 }

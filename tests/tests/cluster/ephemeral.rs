@@ -1,6 +1,7 @@
 //! Replication of ephemeral instances.
 
 use muster_tests::observe::{SHORT_TIMEOUT, member_states, ports, wait_all_list_ports, wait_all_up};
+use muster_tests::requests::register;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Node, eventually, name, never};
 use serde_json::{Value, json};
@@ -8,10 +9,6 @@ use std::time::Duration;
 
 /// Allows for 30 s of missed heartbeats and the removal that follows.
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(75);
-
-fn register(node: &Node, service: &str, port: u16) {
-    node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.5&port={port}")).ok();
-}
 
 /// Registers an instance that stays for three minutes without heartbeats.
 fn register_lasting(node: &Node, service: &str, port: u16) {
@@ -36,7 +33,7 @@ fn n307_n318_n328_n329_instances_are_replicated_to_all_nodes() {
     wait_all_up(&cluster);
     let service = name("orders");
     for port in 8_000..8_003 {
-        register(cluster.node(usize::from(port - 8_000)), &service, port);
+        register(cluster.node(usize::from(port - 8_000)), &service, "127.0.0.5", port, "");
     }
     wait_all_list_ports(&cluster, &service, &[8_000, 8_001, 8_002], SHORT_TIMEOUT);
     // Deregister at a different node.
@@ -70,7 +67,7 @@ fn n317_n336_instances_survive_a_node_crash() {
     wait_all_up(&cluster);
     let service = name("orders");
     for port in 8_000..8_009 {
-        register(cluster.node(2), &service, port);
+        register(cluster.node(2), &service, "127.0.0.5", port, "");
     }
     let all: Vec<u64> = (8_000..8_009).collect();
     wait_all_list_ports(&cluster, &service, &all, SHORT_TIMEOUT);
@@ -109,11 +106,11 @@ fn partitioned_node_accepts_writes_and_converges() {
     let cluster = Cluster::start(3);
     wait_all_up(&cluster);
     let service = name("orders");
-    register(cluster.node(0), &service, 8_000);
+    register(cluster.node(0), &service, "127.0.0.5", 8_000, "");
     wait_all_list_ports(&cluster, &service, &[8_000], SHORT_TIMEOUT);
     cluster.isolate(2);
-    register(cluster.node(0), &service, 8_001);
-    register(cluster.node(2), &service, 8_002);
+    register(cluster.node(0), &service, "127.0.0.5", 8_001, "");
+    register(cluster.node(2), &service, "127.0.0.5", 8_002, "");
     deregister(cluster.node(1), &service, 8_000);
     eventually(SHORT_TIMEOUT, || {
         let seen: Vec<_> = cluster.all().map(|node| ports(node, &service)).collect();
@@ -133,7 +130,7 @@ fn a_restart_of_all_members_at_once_leaves_no_gap() {
     let service = name("orders");
     let all = [8_000, 8_001, 8_002];
     for port in 8_000..8_003 {
-        register(cluster.node(usize::from(port - 8_000)), &service, port);
+        register(cluster.node(usize::from(port - 8_000)), &service, "127.0.0.5", port, "");
     }
     wait_all_list_ports(&cluster, &service, &all, SHORT_TIMEOUT);
     // A kill may lose the changes of the last second.

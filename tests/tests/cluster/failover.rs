@@ -1,6 +1,6 @@
 //! Acknowledged registrations, deregistrations and heartbeats take effect when a member or a link fails.
 
-use crate::lookup::muster;
+use muster_tests::cli::muster_at;
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up, wait_for_leader};
 use muster_tests::wait::{ensure, pause};
@@ -32,10 +32,8 @@ fn deregister(client: &Grpc, service: &str, port: u16) {
 }
 
 fn subscribe(node: &Node, service: &str) -> Grpc {
-    let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service,
-        "subscribe": true, "clusters": ""});
     let client = connect(node);
-    client.call("SubscribeServiceRequest", &body.to_string()).ok("SubscribeServiceResponse");
+    client.subscribe(service, "");
     client
 }
 
@@ -101,7 +99,7 @@ fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
 fn a_drain_does_not_count_an_instance_that_another_member_retains() {
     let drain = |node: &Node, expected_code, expected_text| {
         eventually(DEADLINE, || {
-            let (code, text) = muster(node, &["instance", "drain", "127.0.0.1:6", "--dry-run"]);
+            let (code, text) = muster_at(node, &["instance", "drain", "127.0.0.1:6", "--dry-run"]);
             ensure(code == Some(expected_code) && text.contains(expected_text), || text)
         });
     };
@@ -122,7 +120,7 @@ fn a_drain_does_not_count_an_instance_that_another_member_retains() {
         drop(leaving);
         for node in cluster.all() {
             drain(node, 1, "other instances: 1 departing");
-            let (_, listed) = muster(node, &["instance", "list", &service]);
+            let (_, listed) = muster_at(node, &["instance", "list", &service]);
             assert!(listed.contains("retained"), "{listed}");
             assert_eq!(ports(node, &service), [5, 6]);
         }

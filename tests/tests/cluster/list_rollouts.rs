@@ -2,7 +2,7 @@
 
 use crate::lookup::{fails_to_start, lookup_command, member_config, unused_address, wait_members};
 use muster_test_guests::component;
-use muster_tests::grpc::Grpc;
+use muster_tests::grpc::{Grpc, setup_in_zone};
 use muster_tests::observe::listed_members;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
@@ -123,11 +123,8 @@ fn register_zoned(node: &Node) {
 }
 
 fn subscribe(node: &Node, zone: &str) -> Grpc {
-    let labels = json!({"source": "sdk", "module": "naming", "app_zone": zone});
-    let setup = json!({"clientVersion": "Nacos-Java-Client:v2.4.2", "labels": labels});
-    let client = Grpc::connect(node.grpc()).set_up(&setup.to_string());
-    let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "zoned", "subscribe": true});
-    client.call("SubscribeServiceRequest", &request.to_string()).ok("SubscribeServiceResponse");
+    let client = Grpc::connect(node.grpc()).set_up(&setup_in_zone(zone));
+    client.subscribe("zoned", "");
     client
 }
 

@@ -2,8 +2,9 @@
 
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{ELECTION_TIMEOUT, wait_for_leader};
+use muster_tests::requests::publish_eventually;
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Grpc, Node, Request, eventually};
+use muster_tests::{Cluster, Grpc, Request, eventually};
 use serde_json::json;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=app&group=G";
@@ -11,13 +12,6 @@ const CURRENT: &str = "/nacos/actuator/health/readiness?current=true";
 const QUERY: &str = r#"{"dataId":"app","group":"G"}"#;
 const NOTIFICATION: &str = "ConfigChangeNotifyRequest";
 const MD5_OF_TWO: &str = "b8a9f715dbb64fd5c56e7783c6820a61";
-
-fn publish(node: &Node, content: &str) {
-    eventually(ELECTION_TIMEOUT, || {
-        let reply = node.post(format!("{CONFIG}&content={content}"));
-        ensure(reply.status == 200, || reply.body)
-    });
-}
 
 /// Listens, and returns whether the response reports a change.
 fn listen(client: &Grpc, md5: &str) -> bool {
@@ -36,9 +30,9 @@ fn member_that_is_behind_withholds_changes_until_it_has_caught_up() {
     let leader = wait_for_leader(&cluster, 3);
     let behind = (leader + 1) % 3;
     let node = cluster.node(behind);
-    publish(node, "one");
+    publish_eventually(node, "app", "one");
     cluster.isolate(behind);
-    publish(cluster.node(leader), "two");
+    publish_eventually(cluster.node(leader), "app", "two");
 
     let [running, without_content, new] =
         [(); 3].map(|()| Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config")));
@@ -62,7 +56,7 @@ fn member_that_is_behind_withholds_changes_until_it_has_caught_up() {
         let reply = http.send(&poll(MD5_OF_TWO).header("Long-Pulling-Timeout", "120000").long_poll());
         [reply.body, http.get(CONFIG).body]
     });
-    publish(cluster.node(leader), "three");
+    publish_eventually(cluster.node(leader), "app", "three");
     assert!(running.received_of(NOTIFICATION).is_empty());
     cluster.heal(behind);
     for client in [&running, &without_content, &new] {

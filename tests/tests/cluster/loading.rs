@@ -2,18 +2,12 @@
 
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{ELECTION_TIMEOUT, assert_withdrawn};
+use muster_tests::requests::publish_eventually;
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Grpc, Node, Request, eventually};
+use muster_tests::{Cluster, Grpc, Request, eventually};
 
 const NOT_LOADED: &str = "the durable data of this node is not loaded";
 const CONFIGS: &str = "/nacos/v1/cs/configs";
-
-fn publish(node: &Node, id: &str) {
-    eventually(ELECTION_TIMEOUT, || {
-        let reply = node.post(format!("{CONFIGS}?dataId={id}&group=G&content=text"));
-        ensure(reply.status == 200, || reply.body.clone())
-    });
-}
 
 /// Restarts member 2 with an empty data directory, cut off from the others.
 fn restart_with_new_disk(cluster: &mut Cluster) {
@@ -41,7 +35,7 @@ fn needs_no_data(path: &str, permission: &str) -> bool {
 #[test]
 fn member_without_data_serves_only_requests_about_itself() {
     let mut cluster = Cluster::start(3);
-    publish(cluster.node(0), "app");
+    publish_eventually(cluster.node(0), "app", "text");
     restart_with_new_disk(&mut cluster);
     let node = cluster.node(2);
     let declared = node.get("/nacos/v3/admin/muster/access/rights").data();
@@ -79,9 +73,9 @@ fn member_without_data_serves_only_requests_about_itself() {
 #[test]
 fn restarted_member_without_quorum_serves_local_data_and_never_returns_not_found() {
     let mut cluster = Cluster::start(3);
-    publish(cluster.node(2), "before");
+    publish_eventually(cluster.node(2), "before", "text");
     cluster.stop(2);
-    publish(cluster.node(0), "meanwhile");
+    publish_eventually(cluster.node(0), "meanwhile", "text");
     cluster.isolate(2);
     cluster.revive(2);
     let node = cluster.node(2);

@@ -1,5 +1,6 @@
 //! Member lookup: file, address server, cached list, and switching at run time.
 
+use muster_tests::cli::muster_at;
 use muster_tests::node::{START_DEADLINE, command};
 use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, listed_members, member_states};
 use muster_tests::ports::free_port;
@@ -306,14 +307,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
 
 /// Runs `muster lookup` against `node`, and returns its exit code and all output.
 pub(crate) fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String) {
-    muster(node, &[&["lookup"], args].concat())
-}
-
-pub(crate) fn muster(node: &Node, args: &[&str]) -> (Option<i32>, String) {
-    let mut command = std::process::Command::new(muster_tests::node::binary());
-    command.args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
-    let output = command.output().expect("muster runs");
-    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    muster_at(node, &[&["lookup"], args].concat())
 }
 
 #[test]
@@ -371,7 +365,7 @@ fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter() 
     expect(&["switch", "address-server", "--force"], 1, &["Switched 2 of 3", "not confirmed"]);
     eventually(Duration::from_secs(60), || {
         assert!(nodes.iter().all(|node| listed_members(node).contains(third)));
-        let (_, text) = muster(&nodes[1], &["status"]);
+        let (_, text) = muster_at(&nodes[1], &["status"]);
         assert!(!text.contains("raft remove"), "{text}");
         ensure(text.contains(&format!("its lookup omits {third} of the Raft group")), || text)
     });

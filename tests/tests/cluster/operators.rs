@@ -1,5 +1,6 @@
 //! `muster raft`: querying a running node and operating on the data of a stopped one.
 
+use muster_tests::cli::muster;
 use muster_tests::node::binary;
 use muster_tests::observe::{
     SHORT_TIMEOUT, assert_withdrawn, ports, wait_all_list_ports, wait_all_up, wait_for_fitness,
@@ -19,12 +20,6 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// Runs `muster raft` and returns the exit code and combined output.
 fn raft(arguments: &[&str]) -> (Option<i32>, String) {
     muster(&[&["raft"], arguments].concat())
-}
-
-fn muster(arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(binary()).args(arguments).output().expect("muster starts");
-    let both = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(both).expect("text"))
 }
 
 fn raft_offline(data: &Path, command: &str, extra_args: &[&str]) -> (Option<i32>, String) {

@@ -1,17 +1,17 @@
 //! The plugin directory: the running node, its start, `check-config` and the lookup switch agree.
 
 use crate::list_rollouts::wait_writable;
-use crate::lookup::{self, member_config};
+use crate::lookup::member_config;
 use crate::plugins::short_stages;
 use muster_test_guests::component;
-use muster_tests::node::{START_DEADLINE, binary, command};
+use muster_tests::cli::{muster, muster_at};
+use muster_tests::node::{START_DEADLINE, command};
 use muster_tests::process::Process;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, Reply, Request, encode, eventually};
 use serde_json::Value;
 use std::cell::Cell;
 use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
 
 const LOOKUP: &str = "[plugin]\nname = \"guest\"\nkind = \"member-lookup\"\n";
@@ -49,18 +49,15 @@ fn active_version(node: &Node) -> Value {
 }
 
 /// Returns the exit code and the output of `muster SUBCOMMAND DIR/muster.toml`.
-fn muster(subcommand: &[&str], dir: &Path) -> (Option<i32>, String) {
-    let mut command = Command::new(binary());
-    command.args(subcommand).arg(dir.join("muster.toml"));
-    let (status, output) = Process::start(&mut command, None).finish(START_DEADLINE);
-    (status.code(), output)
+fn run_with_settings(subcommand: &[&str], dir: &Path) -> (Option<i32>, String) {
+    muster(&[subcommand, &[&dir.join("muster.toml").to_string_lossy()]].concat())
 }
 
 /// Waits until a command has this exit code and prints all of `texts`.
 #[track_caller]
 fn wait_output(node: &Node, command: &str, code: i32, texts: &[&str]) -> String {
     eventually(START_DEADLINE, || {
-        let (found, output) = lookup::muster(node, &command.split(' ').collect::<Vec<_>>());
+        let (found, output) = muster_at(node, &command.split(' ').collect::<Vec<_>>());
         let is_expected = found == Some(code) && texts.iter().all(|text| output.contains(text));
         if is_expected { Ok(output) } else { Err(format!("{command}: {found:?} {output}")) }
     })
@@ -127,7 +124,7 @@ fn check_one_rollback_reaches_both(cluster: &mut Cluster, other: &str) {
         plugins[0]["versions"][0]["manifestSha256"].clone()
     };
     let roll_back = |node: &Node, options: &[&str], code: i32, text: &str| {
-        let (found, output) = lookup::muster(node, &[&["plugin", "rollback", "guest"], options].concat());
+        let (found, output) = muster_at(node, &[&["plugin", "rollback", "guest"], options].concat());
         assert!(found == Some(code) && output.contains(text), "{options:?}: {output}");
         output
     };
@@ -241,7 +238,7 @@ fn switch_startup_and_check_config_name_a_skipped_file() {
     write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
     wait_output(&node, "plugin status guest", 1, &["dropped.wasm", "it is not signed"]);
-    let (code, output) = muster(&["check-config"], node.directory());
+    let (code, output) = run_with_settings(&["check-config"], node.directory());
     assert!(code == Some(0) && output.contains("warning: the node will skip this file"), "{output}");
 
     let named = config.text("lookup", "type", "guest");
@@ -250,7 +247,7 @@ fn switch_startup_and_check_config_name_a_skipped_file() {
     switch(&node).has(400, reason);
     node.stop();
     for subcommand in [&["check-config"][..], &["serve", "--config"]] {
-        let (code, output) = muster(subcommand, node.directory());
+        let (code, output) = run_with_settings(subcommand, node.directory());
         assert!(code == Some(2) && output.contains("lookup.type: ") && output.contains(reason), "{output}");
     }
     node.start_again_with(named.text("plugins", "unsigned", "warn"));
@@ -277,7 +274,7 @@ fn check_config_knows_installed_plugins() {
     eventually(START_DEADLINE, || ensure(active_version(&node).is_string(), || node.log()));
     node.stop();
     node.start_again_with(config.text("lookup", "type", "guest"));
-    let (code, output) = muster(&["check-config"], node.directory());
+    let (code, output) = run_with_settings(&["check-config"], node.directory());
     assert_eq!(code, Some(0), "{output}");
 }
 

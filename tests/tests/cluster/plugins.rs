@@ -1,6 +1,7 @@
 //! Cluster rollout of plugins: installed on one member, evaluated by each, activated on all together.
 
 use muster_test_guests::component;
+use muster_tests::cli::muster_at;
 use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::node::binary;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
@@ -191,7 +192,7 @@ fn check_filter_bind_and_unbind(cluster: &Cluster) {
 fn check_rollback_validates_settings(cluster: &Cluster, previous: &str) {
     let node = cluster.node(2);
     let assert_ends = |args: &[&str], succeeds: bool, text: &str| {
-        let (code, output) = crate::lookup::muster(node, args);
+        let (code, output) = muster_at(node, args);
         assert!((code == Some(0)) == succeeds && output.contains(text), "{args:?}: {output}");
     };
     node.post("/nacos/v1/ns/service?serviceName=newer").ok();
@@ -380,8 +381,7 @@ fn rollback_to_a_version_with_a_revoked_key_is_refused() {
     let mut node = Node::with(trusting(json!([signed[0].1, signed[1].1])));
     for (dir, _) in &signed {
         let file = dir.path().join("guest.wasm");
-        let (code, output) =
-            crate::lookup::muster(&node, &["plugin", "install", &file.to_string_lossy(), "--wait"]);
+        let (code, output) = muster_at(&node, &["plugin", "install", &file.to_string_lossy(), "--wait"]);
         assert_eq!(code, Some(0), "{output}");
     }
     eventually(ROLLOUT_TIMEOUT, || {

@@ -19,8 +19,7 @@ fn register(node: &Node, target: &HttpTarget) -> Grpc {
 
 fn subscribe(node: &Node) -> Grpc {
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
-    let body = r#"{"groupName":"DEFAULT_GROUP","serviceName":"web","subscribe":true}"#;
-    client.call("SubscribeServiceRequest", body).ok("SubscribeServiceResponse");
+    client.subscribe("web", "");
     client
 }
 

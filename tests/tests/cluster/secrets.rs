@@ -1,14 +1,12 @@
 //! Rotating the key of encrypted configurations, and members whose keys differ.
 
+use muster_tests::cli::muster_at;
 use muster_tests::encryption::{is_stored, reload_keys, with_keys};
 use muster_tests::grpc::SETUP;
-use muster_tests::node::binary;
 use muster_tests::observe::{assert_withdrawn, wait_all_up, wait_for_fitness, wait_for_leader};
-use muster_tests::process::Process;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, eventually};
 use serde_json::json;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,18 +17,11 @@ fn target(number: usize) -> String {
     format!("/nacos/v1/cs/configs?group=G&dataId=cipher-{number}")
 }
 
-fn muster(node: &Node, line: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(binary());
-    command.args(line.split(' ')).args(["--server", &format!("http://127.0.0.1:{}", node.port())]);
-    let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
-    (status.code(), output)
-}
-
 /// Repeats a command that an election or a slow member may fail, until it has this result.
 #[track_caller]
 fn wait_for_output(node: &Node, line: &str, code: i32, text: &str) {
     eventually(DEADLINE, || {
-        let (found, output) = muster(node, line);
+        let (found, output) = muster_at(node, &line.split(' ').collect::<Vec<_>>());
         ensure(found == Some(code) && output.contains(text), || format!("{line}: {found:?} {output}"))
     });
 }

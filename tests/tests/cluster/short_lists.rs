@@ -1,6 +1,6 @@
 //! Lookups that omit members of the Raft group, which stay members.
 
-use crate::lookup::muster;
+use muster_tests::cli::muster_at;
 use muster_tests::observe::{
     listed_members, raft_metadata, wait_all_list_ports, wait_all_up, wait_for_fitness, wait_for_leader,
 };
@@ -28,7 +28,7 @@ fn assert_one_registry(cluster: &Cluster) {
 #[track_caller]
 fn wait_for_status(node: &Node, expected: &str) -> String {
     eventually(DEADLINE, || {
-        let (_, text) = muster(node, &["status"]);
+        let (_, text) = muster_at(node, &["status"]);
         if text.contains(expected) { Ok(text) } else { Err(text) }
     })
 }
@@ -91,7 +91,7 @@ fn a_lost_voter_is_a_member_until_it_is_removed() {
     assert_eq!(["muster_members", "muster_peers_connected"].map(|name| leader.metric(name)), [3.0, 1.0]);
     let text = wait_for_status(leader, "`muster raft remove ");
     let advice = text.split('`').find_map(|part| part.strip_prefix("muster raft remove ")).unwrap();
-    let (code, text) = muster(leader, &["raft", "remove", advice]);
+    let (code, text) = muster_at(leader, &["raft", "remove", advice]);
     assert_eq!(code, Some(0), "{text}");
     wait_all_up(&cluster);
 }

@@ -2,17 +2,13 @@
 
 use crate::common::{SHORT_TIMEOUT, client, node, secs};
 use muster_tests::grpc::SETUP;
+use muster_tests::requests::publish;
 use muster_tests::wait::ensure;
-use muster_tests::{Grpc, Node, Request, eventually, name, never};
+use muster_tests::{Grpc, Node, eventually, name, never};
 use serde_json::{Value, json};
 
 const SYNC: &str = "ConfigFuzzyWatchSyncRequest";
 const CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
-
-fn publish(node: &Node, id: &str, text: &str) {
-    let form = format!("dataId={id}&group=G&content={text}");
-    node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(form)).is(200, "true");
-}
 
 fn watch(client: &Grpc, pattern: &str, kind: &str, received: &[&str]) -> Value {
     let body = json!({

@@ -2,6 +2,7 @@
 
 use crate::common::{SHORT_TIMEOUT, client, node, secs};
 use muster_tests::grpc::SETUP;
+use muster_tests::requests::publish_with;
 use muster_tests::wait::{ensure, never};
 use muster_tests::{Grpc, Reply, Request, Stopwatch, assert_not_before, encode, eventually, name};
 use serde_json::{Value, json};
@@ -13,8 +14,7 @@ const V1: &str = "/nacos/v1/cs/configs";
 const ENDLESS: Option<&str> = Some("120000");
 
 fn publish(id: &str, tenant: &str, text: &str) {
-    let query = format!("{V1}?dataId={id}&group=G&tenant={tenant}&content={}", encode(text));
-    node().post(query).is(200, "true");
+    publish_with(node(), id, text, &format!("&tenant={tenant}"));
 }
 
 /// Long-polls with `lines`. Returns the response and the elapsed time.

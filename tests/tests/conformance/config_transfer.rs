@@ -1,7 +1,8 @@
 //! Export, import and cloning of configurations.
 
 use crate::common::node;
-use muster_tests::{Reply, Request, encode, name};
+use muster_tests::requests::publish_with;
+use muster_tests::{Reply, Request, name};
 use serde_json::{Value, json};
 
 const V1: &str = "/nacos/v1/cs/configs";
@@ -10,11 +11,6 @@ const V3: &str = "/nacos/v3/admin/cs/config";
 fn create_namespace(id: &str) {
     let form = format!("customNamespaceId={id}&namespaceName=Team");
     node().http().send(&Request::new("POST", "/nacos/v1/console/namespaces").form(form)).is(200, "true");
-}
-
-fn publish(namespace: &str, id: &str, content: &str, extra: &str) {
-    let form = format!("dataId={id}&group=G&tenant={namespace}&content={}{extra}", encode(content));
-    node().http().send(&Request::new("POST", V1).form(form)).is(200, "true");
 }
 
 fn upload(path: &str, archive: &[u8]) -> Reply {
@@ -37,8 +33,13 @@ fn get_content(namespace: &str, id: &str) -> Reply {
 fn c050_c051_c052_an_archive_restores_what_was_exported() {
     let (from, to) = (name("from"), name("to"));
     create_namespace(&to);
-    publish(&from, "a.yaml", "a: 1\r\n", "&config_tags=x,y&desc=one&appName=shop");
-    publish(&from, "b", "{\"b\": \"\u{5f20}\"}", "&type=json");
+    publish_with(
+        node(),
+        "a.yaml",
+        "a: 1\r\n",
+        &format!("&tenant={from}&config_tags=x,y&desc=one&appName=shop"),
+    );
+    publish_with(node(), "b", "{\"b\": \"\u{5f20}\"}", &format!("&tenant={from}&type=json"));
     for kind in ["export", "exportV2"] {
         let archive = node().get(format!("{V1}?{kind}=true&tenant={from}&group=&dataId=&appName=&ids="));
         assert_eq!(archive.status, 200);
@@ -80,7 +81,7 @@ fn c050_c051_c052_an_archive_restores_what_was_exported() {
 fn c053_e019_clone_to_another_name_or_namespace_keeps_tags() {
     let (from, to) = (name("from"), name("to"));
     create_namespace(&to);
-    publish(&from, "a", "x", "&config_tags=t&type=toml");
+    publish_with(node(), "a", "x", &format!("&tenant={from}&config_tags=t&type=toml"));
     let id = node().get(format!("{V1}?show=all&dataId=a&group=G&tenant={from}")).json()["id"].clone();
     let clone = |path: String, body: Value| node().http().send(&Request::new("POST", path).json(&body));
     let v1 = clone(

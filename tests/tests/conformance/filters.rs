@@ -2,9 +2,9 @@
 
 use crate::common::{LONG_LIVED, SHORT_TIMEOUT, plugin, plugin_ok, register, secs};
 use muster_test_guests::component;
-use muster_tests::udp::Subscriber;
+use muster_tests::udp::{JAVA_1_AGENT, Subscriber};
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Request, eventually};
+use muster_tests::{Config, Node, eventually};
 use tempfile::TempDir;
 
 /// Returns the number of instances that a client receives.
@@ -12,19 +12,6 @@ fn host_count(node: &Node, service: &str) -> usize {
     let list =
         node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}&clientIP=127.0.0.1")).json();
     list["hosts"].as_array().map_or(0, Vec::len)
-}
-
-/// Subscribes a 1.x client to UDP pushes of a service.
-fn subscribe(node: &Node, service: &str) -> Subscriber {
-    let subscriber = Subscriber::new();
-    renew_subscription(node, service, &subscriber);
-    subscriber
-}
-
-fn renew_subscription(node: &Node, service: &str, subscriber: &Subscriber) {
-    let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1", subscriber.port());
-    let request = Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}"));
-    node.send(&request.agent("Nacos-Java-Client:v1.4.3")).json();
 }
 
 /// Creates a plugin directory with this component as the filter `guest`.
@@ -54,7 +41,7 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     register(&node, "bound");
     register(&node, "other");
     assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (2, 2));
-    let subscriber = subscribe(&node, "bound");
+    let subscriber = Subscriber::subscribe(&node, "bound", JAVA_1_AGENT, "");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 2);
 
     let size = r#"{"size":1}"#;
@@ -96,7 +83,7 @@ fn lists_are_repushed_when_their_filter_leaves_quarantine() {
     for ip in ["10.0.0.1", "10.0.0.2"] {
         register(&node, "called", ip, LONG_LIVED);
     }
-    let subscriber = subscribe(&node, "called");
+    let subscriber = Subscriber::subscribe(&node, "called", JAVA_1_AGENT, "");
     let bind = ["bind", "subset", "--service", "called", "--settings", r#"{"size":1}"#];
     // A long timeout, so that a busy machine does not cause a filter fault.
     plugin_ok(&node, &[&bind[..], &["--on-fault", "none", "--timeout", "5s"]].concat());
@@ -119,7 +106,7 @@ fn lists_are_repushed_when_their_filter_is_upgraded() {
     register(&node, "versions", "10.0.0.1", &LONG_LIVED.replace("metadata=", "metadata=zone%3Da%2C"));
     register(&node, "versions", "10.0.0.2", LONG_LIVED);
     assert_eq!(host_count(&node, "versions"), 1);
-    let subscriber = subscribe(&node, "versions");
+    let subscriber = Subscriber::subscribe(&node, "versions", JAVA_1_AGENT, "");
     // Drain the pushes caused by the registrations.
     subscriber.drain(secs(1.0));
     // Without settings this version leaves every list unchanged.
@@ -138,7 +125,7 @@ fn lists_are_repushed_when_their_filter_is_upgraded() {
     plugin_ok(&node, &["accept", "guest"]);
     // Subscriptions expire after 30 s unless renewed (N201), and compilation may take longer.
     eventually(secs(90.0), || {
-        renew_subscription(&node, "versions", &subscriber);
+        subscriber.renew(&node, "versions", JAVA_1_AGENT, "");
         let pushed = subscriber.receive(SHORT_TIMEOUT).map(|packet| packet.hosts().len());
         ensure(pushed == Some(2), || format!("{pushed:?}"))
     });
@@ -168,12 +155,12 @@ fn lists_are_repushed_when_their_filter_recovers() {
         let list = node.get("/nacos/v1/ns/instance/list?serviceName=recovers&clientIP=127.0.0.2").json();
         assert_eq!(list["hosts"], serde_json::json!([]));
     }
-    let subscriber = subscribe(&node, "recovers");
+    let subscriber = Subscriber::subscribe(&node, "recovers", JAVA_1_AGENT, "");
     register(&node, "recovers", "10.0.0.3", LONG_LIVED);
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().is_empty());
     // The quarantine lasts 30 s, and subscriptions expire unless renewed (N201).
     eventually(secs(60.0), || {
-        renew_subscription(&node, "recovers", &subscriber);
+        subscriber.renew(&node, "recovers", JAVA_1_AGENT, "");
         let pushed = subscriber.receive(SHORT_TIMEOUT).map(|packet| packet.hosts().len());
         ensure(pushed == Some(1), || format!("{pushed:?}"))
     });
@@ -190,7 +177,7 @@ fn labelling_subscribers_repushes_their_lists() {
         let metadata = LONG_LIVED.replace("metadata=", &format!("metadata=zone%3D{zone}%2C"));
         register(&node, "labelled", ip, &metadata);
     }
-    let subscriber = subscribe(&node, "labelled");
+    let subscriber = Subscriber::subscribe(&node, "labelled", JAVA_1_AGENT, "");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 2);
     // More specific than the network in the settings.
     let output = plugin_ok(&node, &["label", "127.0.0.1/32", "zone=a"]);

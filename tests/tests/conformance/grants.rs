@@ -2,6 +2,7 @@
 
 use crate::common::{plugin, plugin_ok, secs};
 use muster_test_guests::component;
+use muster_tests::requests::register_persistent;
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, never};
@@ -48,11 +49,6 @@ fn store_checker(node: &Node, service: &str, checker: &Value) -> (u16, String) {
     (response.status, response.body.replace('\\', ""))
 }
 
-fn register(node: &Node, service: &str, port: u16) {
-    let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
-    node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
-}
-
 fn is_healthy(node: &Node, service: &str) -> bool {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     list[0]["healthy"] == true
@@ -77,7 +73,7 @@ fn host_is_granted_and_revoked_without_a_restart() {
     let address = format!("127.0.0.1:{}", extra_host.port);
     let checker = json!({"type": "guest", "what": "gives-up url", "url": format!("http://{address}/")});
     assert_eq!(store_checker(&node, "asks-beyond", &checker).0, 200);
-    register(&node, "asks-beyond", target.port);
+    register_persistent(&node, "asks-beyond", target.port, false);
     wait_for_explanation(&node, "asks-beyond", target.port, "[plugins.grants.guest]");
     assert!(!is_healthy(&node, "asks-beyond") && extra_host.requests().is_empty());
 
@@ -147,7 +143,7 @@ fn checker_with_an_ungranted_secret_is_rejected() {
     let output = plugin_ok(&node, &["grant", "HTTP", "--secrets", "probe"]);
     assert!(output.contains("secrets by-file, probe"), "{output}");
     assert_eq!(store_checker(&node, "with-secret", &checker("probe")).0, 200);
-    register(&node, "with-secret", target.port);
+    register_persistent(&node, "with-secret", target.port, false);
     eventually(COMMAND_TIMEOUT, || ensure(is_healthy(&node, "with-secret"), || "still unhealthy".into()));
     let requests = target.requests();
     let sent = requests[0].headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value);

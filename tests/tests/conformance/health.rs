@@ -5,6 +5,7 @@
 
 use crate::common::{TIMER_DEADLINE, client, instance_body, node, secs, set_switch};
 use muster_tests::ports::free_port;
+use muster_tests::requests::register_persistent;
 use muster_tests::target::{BlackHole, HttpTarget, TcpTarget};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Stopwatch, assert_not_before, encode, eventually, name, never};
@@ -31,9 +32,8 @@ fn add_service(node: &Node, s: &str, checker: &str) {
 
 #[track_caller]
 fn register(node: &Node, service: &str, port: u16, healthy: bool) -> Stopwatch {
-    let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy={healthy}");
     let clock = Stopwatch::start();
-    node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
+    register_persistent(node, service, port, healthy);
     clock
 }
 

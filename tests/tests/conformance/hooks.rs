@@ -6,7 +6,7 @@ use muster_tests::target::HttpTarget;
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::webhook::{Posted, Receiver};
-use muster_tests::{Config, Node, encode, eventually};
+use muster_tests::{Config, Node, encode, eventually, requests};
 use serde_json::{Value, json};
 use std::time::Instant;
 
@@ -21,7 +21,7 @@ fn json_hook(receiver: &Receiver, options: &str) -> String {
 }
 
 fn publish(node: &Node, data_id: &str) {
-    node.post(format!("/nacos/v1/cs/configs?dataId={data_id}&group=G&content=private-text")).is(200, "true");
+    requests::publish(node, data_id, "private-text");
 }
 
 #[track_caller]

@@ -6,6 +6,7 @@
 use crate::common::{admin_list, plugin, plugin_ok};
 use muster_test_guests::component;
 use muster_tests::lines::{LineScript, LineTarget};
+use muster_tests::requests::register_persistent;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Config, Node, encode, eventually};
 use serde_json::Value;
@@ -91,10 +92,7 @@ fn populate(node: &Node, target: &LineTarget) {
 
 /// Registers persistent instances as unhealthy.
 fn register(node: &Node) {
-    for port in 1..=INSTANCES {
-        let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
-        node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
-    }
+    (1..=INSTANCES).for_each(|port| register_persistent(node, SERVICE, port, false));
 }
 
 fn healthy_count(node: &Node) -> usize {

@@ -120,21 +120,14 @@ fn values_in_range_are_accepted() {
     assert_eq!(list(&node, "orders", "")["cacheMillis"], 20000);
 }
 
-fn subscribe(node: &Node, service: &str, agent: &str) -> Subscriber {
-    let subscriber = Subscriber::new();
-    let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1", subscriber.port());
-    node.send(&Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}")).agent(agent)).json();
-    subscriber
-}
-
 #[test]
 fn n179_a_push_version_above_the_clients_stops_its_pushes() {
     let node = Node::start();
     set_switch(&node, "pushVersion", "java:9.9.9");
     assert_eq!(switches(&node)["pushJavaVersion"], "9.9.9");
-    let java = subscribe(&node, "orders", "Nacos-Java-Client:v1.4.3");
-    let newer = subscribe(&node, "orders", "Nacos-Java-Client:v10.0.0");
-    let go = subscribe(&node, "orders", "Nacos-Go-Client:v1.1.4");
+    let java = Subscriber::subscribe(&node, "orders", "Nacos-Java-Client:v1.4.3", "");
+    let newer = Subscriber::subscribe(&node, "orders", "Nacos-Java-Client:v10.0.0", "");
+    let go = Subscriber::subscribe(&node, "orders", "Nacos-Go-Client:v1.1.4", "");
     register(&node, "orders", &addr(), "");
     // Versions are compared numerically.
     newer.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);

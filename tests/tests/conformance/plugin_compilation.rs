@@ -1,5 +1,6 @@
 //! A node compiles a bundled plugin only when something uses it.
 
+use muster_tests::requests::register;
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually};
@@ -18,10 +19,6 @@ fn compiled(cache: &Path) -> usize {
     files.filter(|file| file.path().extension().is_some_and(|extension| extension == "cwasm")).count()
 }
 
-fn register(node: &Node, port: u16) {
-    node.post(format!("/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port={port}&ephemeral=false")).ok();
-}
-
 #[test]
 fn start_compiles_only_what_the_settings_and_stored_checks_name() {
     let [first, second] = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
@@ -33,7 +30,7 @@ fn start_compiles_only_what_the_settings_and_stored_checks_name() {
     assert_eq!(compiled(first.path()), 1, "only the lookup");
 
     let target = HttpTarget::open(200);
-    register(&node, target.port);
+    register(&node, "s", "127.0.0.1", target.port, "&ephemeral=false");
     let cluster = "serviceName=s&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(r#"{"type":"HTTP"}"#))).ok();
     assert_eq!(compiled(first.path()), 2, "HTTP has validated its settings");
@@ -64,7 +61,7 @@ fn check_that_waits_for_its_plugin_never_makes_an_instance_unhealthy() {
         .text("health", "first-delay", "100ms")
         .text("health", "first-spread", "100ms");
     let (node, target) = (Node::with(config), TcpTarget::open());
-    register(&node, target.port);
+    register(&node, "s", "127.0.0.1", target.port, "&ephemeral=false");
     let explain = format!("/nacos/v3/admin/muster/explain?serviceName=s&ip=127.0.0.1&port={}", target.port);
     let first_result = eventually(TIMEOUT, || {
         let last = node.get(&explain).data()["probe"]["last"].clone();

@@ -1,7 +1,7 @@
 //! Plugins that keep failing are reported, and secrets are reloaded when their files change.
 
 use muster_test_guests::component;
-use muster_tests::grpc::Grpc;
+use muster_tests::grpc::{Grpc, setup_in_zone, subscription};
 use muster_tests::node::binary;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
@@ -54,11 +54,8 @@ fn register_checked(node: &Node, checker: &Value, port: u16) {
 
 /// Subscribes to `zoned` on a connection with an application's label, as the SDKs send it.
 fn subscribe(node: &Node, zone: &str) -> (Grpc, Vec<String>) {
-    let labels = json!({"source": "sdk", "module": "naming", "app_zone": zone});
-    let setup = json!({"clientVersion": "Nacos-Java-Client:v2.4.2", "labels": labels});
-    let client = Grpc::connect(node.grpc()).set_up(&setup.to_string());
-    let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "zoned", "subscribe": true, "clusters": ""});
-    let hosts = client.call("SubscribeServiceRequest", &request.to_string()).hosts();
+    let client = Grpc::connect(node.grpc()).set_up(&setup_in_zone(zone));
+    let hosts = client.call("SubscribeServiceRequest", &subscription("zoned", "")).hosts();
     (client, hosts)
 }
 

@@ -1,8 +1,8 @@
 //! Query results: protection, selectors and pushes.
 
 use crate::common::{SHORT_TIMEOUT, admin_list, hosts, list, node, register, secs};
-use muster_tests::udp::Subscriber;
-use muster_tests::{Config, Node, Request, addr, encode, name};
+use muster_tests::udp::{JAVA_1_AGENT, Subscriber};
+use muster_tests::{Config, Node, addr, encode, name};
 use serde_json::{Value, json};
 
 /// Creates an ephemeral service with stored metadata.
@@ -113,20 +113,10 @@ fn n117_protection_does_not_change_actual_health() {
     );
 }
 
-/// Subscribes a UDP port as Java 1.x does.
-fn subscribe(service: &str, extra: &str) -> Subscriber {
-    let subscriber = Subscriber::new();
-    let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1{extra}", subscriber.port());
-    let request =
-        Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}")).agent("Nacos-Java-Client:v1.4.3");
-    node().send(&request).json();
-    subscriber
-}
-
 #[test]
 fn n118_n120_pushes_carry_unhealthy_but_not_disabled_hosts() {
     let s = name("orders");
-    let subscriber = subscribe(&s, "");
+    let subscriber = Subscriber::subscribe(node(), &s, JAVA_1_AGENT, "");
     let unhealthy = register_instances(&s, &[false]).remove(0);
     register(node(), &s, &addr(), "&enabled=false");
     let healthy_ip = register_instances(&s, &[true]).remove(0);
@@ -140,7 +130,7 @@ fn n118_n120_pushes_carry_unhealthy_but_not_disabled_hosts() {
 #[test]
 fn n119_pushes_are_protected_like_queries() {
     let s = create("0.5");
-    let subscriber = subscribe(&s, "");
+    let subscriber = Subscriber::subscribe(node(), &s, JAVA_1_AGENT, "");
     register_instances(&s, &[true, false]);
     let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 2);
     assert_eq!(
@@ -154,7 +144,7 @@ fn n119_pushes_are_protected_like_queries() {
 #[test]
 fn n121_pushes_contain_only_the_subscribed_clusters() {
     let s = name("orders");
-    let subscriber = subscribe(&s, "&clusters=A,B");
+    let subscriber = Subscriber::subscribe(node(), &s, JAVA_1_AGENT, "&clusters=A,B");
     let (a, c) = (addr(), addr());
     register(node(), &s, &c, "&clusterName=C");
     register(node(), &s, &a, "&clusterName=A");
