@@ -325,15 +325,12 @@ impl Cluster {
         self.stopped_node(index).restore_data(copy.path());
     }
 
-    /// Returns a point-in-time copy of a node's data directory. The node may be running.
+    /// Returns a point-in-time copy of a running node's data directory.
     ///
     /// # Panics
-    /// If it was never started.
+    /// If it is not running.
     #[track_caller]
     pub fn copy_data(&self, index: usize) -> TempDir {
-        if self.killed[index] {
-            return self.stopped_node(index).copy_data();
-        }
         let mut copy = None;
         self.node(index).pause_while(|| copy = Some(self.node(index).copy_data()));
         copy.expect("just made")

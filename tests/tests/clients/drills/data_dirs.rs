@@ -1,4 +1,5 @@
-//! Data directory drills: deleted, cloned, rolled back and full.
+//! Data directory drills that the accident drill lacks: a directory that is deleted under its node,
+//! far behind or cloned, and the full disk of a leader.
 
 use super::drill;
 use super::load::{DrillLoad, poll_during};
@@ -123,42 +124,6 @@ fn run_clone_drill(title: &str, pick_source: impl FnOnce(usize) -> usize) {
             assert!(!is_ready(&copy));
         });
         wait_for_leader(cluster, 3);
-    });
-}
-
-/// The data predates the node's last start. A member that saw that start rejects the node, even at the cost
-/// of the quorum.
-#[test]
-fn rolled_back_data_dir_is_rejected() {
-    drill("revert a data directory to an older copy", start_cluster(), &[], |cluster, load| {
-        let [old, witness, last] = [0, 1, 2];
-        cluster.stop(old);
-        let copy = cluster.copy_data(old);
-        cluster.revive(old);
-        // The data can converge before the witness has seen this start. A link exists only once it has stored it.
-        eventually(SHORT_TIMEOUT, || {
-            let links = cluster.node(old).metric("muster_peers_connected");
-            ensure(links > 1.5, || format!("{links} links"))
-        });
-        load.wait_converged(cluster);
-        load.record_event();
-        cluster.kill(witness);
-        load.write_many(cluster, 200);
-        load.wait_converged(cluster);
-        cluster.stop(old);
-        cluster.stop(last);
-        cluster.restore_data(old, &copy);
-        load.read_during(old, || {
-            cluster.revive(old);
-            cluster.revive(witness);
-            assert_rejected(cluster.node(old), "older than what the other members have seen of it");
-            cluster.revive(last);
-            load.wait_for_progress();
-            assert!(!is_ready(cluster.node(old)));
-        });
-        cluster.stop(old);
-        cluster.wipe_data(old);
-        rejoin_with_empty_disk(cluster, load, old);
     });
 }
 
