@@ -8,6 +8,7 @@ use muster_base::tasks::TaskResult;
 use muster_core::Millis;
 use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Principal};
 use muster_core::audit::AuditActor;
+use muster_core::text::truncate_chars;
 use muster_raft::AuditContext;
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, RandomState};
@@ -46,7 +47,7 @@ pub(crate) struct LoginMonitor {
 
 /// Truncates a user name to [`MAX_NAME_CHARS`].
 pub(crate) fn truncate_name(name: &str) -> &str {
-    name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
+    truncate_chars(name, MAX_NAME_CHARS)
 }
 
 impl LoginMonitor {

@@ -9,6 +9,7 @@ use muster_core::ServiceKey;
 use muster_core::health::CHECK_TIMEOUT;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target, Verdict};
+use muster_core::text::truncate_chars;
 use muster_rollout::plugins::{PluginComponent, SCRIPT_CHECK};
 use muster_settings::declaration::read_script;
 use muster_settings::plugin_secrets::SecretStore;
@@ -490,10 +491,7 @@ fn step_line(step: &TraceStep) -> String {
 
 /// Truncates to 120 characters.
 fn truncate(text: &str) -> String {
-    if text.chars().count() <= 120 {
-        return text.to_owned();
-    }
-    text.chars().take(117).chain("...".chars()).collect()
+    if text.chars().count() <= 120 { text.to_owned() } else { format!("{}...", truncate_chars(text, 117)) }
 }
 
 pub(super) fn millis(took: Duration) -> String {

@@ -20,6 +20,7 @@ use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::name_rules::NameRules;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::EditOutcome;
+use muster_core::text::truncate_chars;
 use muster_core::validate;
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ const MAX_IP_CHARS: usize = 50;
 const MAX_NAMESPACE_CHARS: (usize, usize) = (128, 256);
 
 fn source_author(source: &SourceVersion) -> Author {
-    Author::new(source.user.as_deref(), &source.ip.chars().take(MAX_IP_CHARS).collect::<String>())
+    Author::new(source.user.as_deref(), truncate_chars(&source.ip, MAX_IP_CHARS))
 }
 
 /// Returns the version as it is stored.
@@ -61,7 +62,7 @@ fn stored_version(source: &SourceVersion, now: Millis) -> ConfigVersion {
 fn check_source(source: &SourceVersion, names: NameRules, is_history: bool) -> Result<(), ImportResult> {
     let key = &source.key;
     let name = validate::namespace(key.namespace()).and_then(|()| names.config(key.group(), key.data_id()));
-    name.map_err(|error| ImportResult::refused("invalid-name", error))?;
+    name.map_err(|error| ImportResult::invalid("invalid-name", error))?;
     let is_blank = key.group().is_empty() || key.data_id().is_empty();
     if is_blank || *key != ConfigKey::new(key.namespace(), key.group(), key.data_id()) {
         return Err(ImportResult::refused("invalid-name", "a part of the name is blank or padded"));

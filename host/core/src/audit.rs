@@ -4,6 +4,7 @@
 //! all members store the same text whichever fields their releases know.
 
 use crate::ids::ServiceKey;
+use crate::text::truncate_chars;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +118,7 @@ pub fn health_transition(
     let field = |name: &str, before: &str, after: &str| FieldChange {
         name: name.into(),
         before: before.into(),
-        after: after.chars().take(MAX_VALUE_CHARS).collect::<String>().into(),
+        after: truncate_chars(after, MAX_VALUE_CHARS).into(),
     };
     let health =
         field("healthy", if healthy { "false" } else { "true" }, if healthy { "true" } else { "false" });

@@ -39,6 +39,7 @@ pub mod scope;
 pub mod service;
 pub mod switches;
 pub mod targets;
+pub mod text;
 pub mod time;
 pub mod unchecked;
 pub mod unmatched;

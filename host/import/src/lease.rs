@@ -9,6 +9,7 @@ use muster_core::config::canonical_namespace;
 use muster_core::migration::{
     LEASE, LinkFindings, LinkReport, MAX_CHANGE_ITEMS, Migration, MigrationChange, MigrationSide,
 };
+use muster_core::text::truncate_chars;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,7 +84,7 @@ async fn read_bases(server: &NodeClient) -> Result<BTreeMap<String, String>, Fai
 
 /// Cuts a text to the length that a report allows.
 pub(super) fn shorten(text: &str) -> String {
-    text.chars().take(MAX_REPORTED_CHARS).collect()
+    truncate_chars(text, MAX_REPORTED_CHARS).to_owned()
 }
 
 fn check(result: MigrationResult) -> Result<(), Failure> {

@@ -20,8 +20,7 @@ pub(crate) fn one_line(text: &str, max_len: usize) -> String {
 /// Truncates `text` to at most `max_len` bytes, at a character boundary.
 pub(crate) fn truncate(mut text: String, max_len: usize) -> String {
     if text.len() > max_len {
-        let boundary = (0..=max_len).rev().find(|index| text.is_char_boundary(*index)).unwrap_or(0);
-        text.truncate(boundary);
+        text.truncate(text.floor_char_boundary(max_len));
         text.shrink_to_fit();
     }
     text

@@ -3,6 +3,7 @@
 use muster_api::access::ProviderTestStep;
 use muster_base::escape;
 use muster_core::access::Provider;
+use muster_core::text::truncate_chars;
 use ring::digest::{SHA256, digest};
 
 /// Maximum length of a text from a provider that a message quotes.
@@ -56,7 +57,7 @@ pub(crate) enum ProviderError {
 
 /// Makes a provider's text fit for a message.
 pub(crate) fn quote(text: &impl ToString) -> String {
-    escape::line(&text.to_string().chars().take(MAX_QUOTED_CHARS).collect::<String>()).into_owned()
+    escape::line(truncate_chars(&text.to_string(), MAX_QUOTED_CHARS)).into_owned()
 }
 
 /// The progress of a call, for `muster access test`.

@@ -1,5 +1,6 @@
 //! TOML by its standard. Placeholders (`${…}`, `@…@`) may stand for keys and values.
 
+use muster_core::text::truncate_chars;
 use muster_spring::{ParseResult, fail};
 use std::borrow::Cow;
 use std::iter::{once, successors};
@@ -27,8 +28,7 @@ pub(super) fn check(text: &str) -> ParseResult {
     let Err(error) = DeTable::parse(&substituted) else { return Ok(()) };
     let error_offset = error.span().map_or(0, |span| span.start);
     let characters = substituted.char_indices().take_while(|(offset, _)| *offset < error_offset).count();
-    let offset = text.char_indices().nth(characters).map_or(text.len(), |(offset, _)| offset);
-    fail(offset, error.message().to_owned())
+    fail(truncate_chars(text, characters).len(), error.message().to_owned())
 }
 
 /// The next segment of the input, with its length in bytes.

@@ -2,6 +2,7 @@
 //! `access.clients` is `"open"`.
 
 use super::{Action, ResourceKind, ResourceRef};
+use crate::text::truncate_chars;
 use crate::time::Millis;
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -15,10 +16,6 @@ pub const LOCKOUT_RETENTION: Millis = Millis::from_secs(300);
 const MAX_ENTRIES: usize = 1_024;
 /// Maximum stored length of a client-supplied string.
 const MAX_TEXT_CHARS: usize = 128;
-
-fn truncated(text: &str) -> Box<str> {
-    text.chars().take(MAX_TEXT_CHARS).collect()
-}
 
 /// Why a client would be rejected if logins were required.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,7 +46,7 @@ pub struct MissingPermission {
 impl MissingPermission {
     pub(super) fn new(user: Arc<str>, action: Action, resource: &ResourceRef<'_>) -> Self {
         // Longer than any valid name, so that only unvalidated names are truncated.
-        let part = |text: &str| text.chars().take(512).collect();
+        let part = |text: &str| truncate_chars(text, 512).into();
         let ResourceRef { kind, namespace, group, name } = *resource;
         Self { user, action, kind, namespace: part(namespace), group: part(group), name: part(name) }
     }
@@ -97,7 +94,7 @@ pub struct LockoutTable {
 impl LockoutTable {
     /// Adds a client, or refreshes its entry.
     pub fn insert(&mut self, now: Millis, address: IpAddr, agent: &str, reason: &Lockout) {
-        let key = (address, truncated(agent), reason.category());
+        let key = (address, truncate_chars(agent, MAX_TEXT_CHARS).into(), reason.category());
         if self.entries.len() >= MAX_ENTRIES && !self.entries.contains_key(&key) {
             self.overflowed = Some(now);
         } else {

@@ -1,6 +1,7 @@
 //! Tracks which content a client has, and since when it is stale.
 
 use super::{Config, ConfigReader, Md5};
+use crate::text::truncate_chars;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -38,8 +39,8 @@ impl ClientVersion {
     /// is the publication time of the expected version.
     pub fn reported(md5: &str, config: Option<&Config>, reader: ConfigReader<'_>, now: Millis) -> Self {
         let expected = config.and_then(|config| config.visible(reader));
-        let end = md5.char_indices().nth(MAX_MD5_CHARS).map_or(md5.len(), |(at, _)| at);
-        Self { md5: md5[..end].into(), since: expected.map_or(now, |expected| expected.version().modified) }
+        let md5 = truncate_chars(md5, MAX_MD5_CHARS).into();
+        Self { md5, since: expected.map_or(now, |expected| expected.version().modified) }
     }
 
     /// Records the content sent to a client at wall-clock time `now`.

@@ -26,6 +26,7 @@ use http::{HeaderMap, Method, Request, StatusCode};
 use muster_base::request_trace::{self, RequestId, RequestTrace};
 use muster_base::status::NodeStatus;
 use muster_core::access::{AccessRequirement, Lockout, Principal};
+use muster_core::text::truncate_chars;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
@@ -422,10 +423,7 @@ impl HttpFrontend {
         let mut description = format!("{} {}", request.head.method, request.path);
         for name in AUDITED_PARAMS {
             if let Some(value) = request.params.get(name) {
-                description.push_str(&format!(
-                    " {name}={}",
-                    value.chars().take(MAX_AUDITED_VALUE_CHARS).collect::<String>()
-                ));
+                description.push_str(&format!(" {name}={}", truncate_chars(value, MAX_AUDITED_VALUE_CHARS)));
             }
         }
         self.authenticator.record(&request.principal, request.client(), description, future)

@@ -63,18 +63,15 @@ struct QuarantineCounts {
 
 impl QuarantinedCommand {
     pub(crate) fn new(index: u64, number: usize, command: &EncodedCommand, reason: String) -> Self {
+        let text = command.text();
         Self {
             index,
             number: u32::try_from(number).unwrap_or(u32::MAX),
             bytes: command.size() as u64,
-            reason: truncate(&reason, MAX_REASON_BYTES),
-            command: truncate(command.text(), MAX_COMMAND_BYTES),
+            reason: reason[..reason.floor_char_boundary(MAX_REASON_BYTES)].to_owned(),
+            command: text[..text.floor_char_boundary(MAX_COMMAND_BYTES)].to_owned(),
         }
     }
-}
-
-fn truncate(text: &str, limit: usize) -> String {
-    text[..text.floor_char_boundary(limit)].to_owned()
 }
 
 /// Stores `new`, up to the limit. Call in the transaction that skips them, so that a replay does not

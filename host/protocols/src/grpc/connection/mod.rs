@@ -13,6 +13,7 @@ use super::proxy::RelayedConnection;
 use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
+use muster_core::text::truncate_chars;
 use outbox::Outbox;
 use parking_lot::Mutex;
 use session::ConnectionSession;
@@ -69,8 +70,7 @@ pub struct ClientInfo {
 
 /// Truncates a client-supplied string.
 pub(super) fn truncate_label(text: &str) -> ArcStr {
-    let end = text.char_indices().nth(MAX_LABEL_CHARS).map_or(text.len(), |(at, _)| at);
-    text[..end].into()
+    truncate_chars(text, MAX_LABEL_CHARS).into()
 }
 
 /// State of one HTTP/2 connection.
