@@ -73,6 +73,11 @@ impl FuzzyPattern {
         ResourceRef { kind, namespace: &self.namespace, group: next(), name: next() }
     }
 
+    /// Returns the namespace of all matches.
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
     /// Returns the original text.
     pub fn text(&self) -> &ArcStr {
         &self.text

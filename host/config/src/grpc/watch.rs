@@ -13,13 +13,12 @@ use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::config::ConfigKey;
 use muster_core::fuzzy::FuzzyPattern;
+use muster_protocols::grpc::fuzzy::{SyncMessage, WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
-    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
-    encode_server_request,
+    Connection, EmptyBody, GrpcContext, GrpcResult, HandlerError, ServerRequest, encode_server_request,
 };
-use muster_protocols::lenient;
 use parking_lot::{Mutex, MutexGuard};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -34,29 +33,10 @@ const MAX_CALLER_PATTERNS: usize = 20;
 const MAX_MATCHES: usize = 500;
 /// Maximum number of configurations in one message. Source: Nacos `nacos.config.push.batchSize`.
 const SYNC_BATCH_SIZE: usize = 20;
-/// Maximum length of an invalid pattern quoted in an error.
-const MAX_ECHOED_PATTERN_CHARS: usize = 256;
 
 const ADDED: &str = "ADD_CONFIG";
 const CHANGED: &str = "CONFIG_CHANGED";
 const DELETED: &str = "DELETE_CONFIG";
-const INIT: &str = "FUZZY_WATCH_INIT_NOTIFY";
-const DIFF: &str = "FUZZY_WATCH_DIFF_SYNC_NOTIFY";
-const FINISH: &str = "FINISH_FUZZY_WATCH_INIT_NOTIFY";
-
-/// `ConfigFuzzyWatchRequest`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct WatchRequest {
-    #[serde(deserialize_with = "lenient::text")]
-    group_key_pattern: String,
-    /// The keys that the client already has.
-    received_group_keys: Option<BTreeSet<String>>,
-    #[serde(deserialize_with = "lenient::text")]
-    watch_type: String,
-    #[serde(deserialize_with = "lenient::flag")]
-    initializing: bool,
-}
 
 /// Watched patterns and their connections.
 pub(super) struct FuzzyWatches {
@@ -168,15 +148,13 @@ impl FuzzyWatches {
         let added = added.iter().filter(|key| index.has_formal(key)).map(|key| context(key, ADDED));
         let removed = removed.iter().filter(|key| !index.has_formal(key)).map(|key| context(key, DELETED));
         let contexts: Vec<SyncContext> = added.chain(removed).collect();
-        let total_batch = contexts.len().div_ceil(SYNC_BATCH_SIZE);
+        let batches = SyncMessage::batches(pattern.text(), initializing, &contexts, SYNC_BATCH_SIZE);
+        let total_batch = batches.len();
         let finish =
-            initializing.then(|| Arc::new(ConfigWatchMessage::sync(pattern, FINISH, Vec::new(), (0, 0))));
+            initializing.then(|| Arc::new(ConfigWatchMessage::Sync(SyncMessage::finish(pattern.text(), 0))));
         let progress = Arc::new(SyncProgress { batches: AtomicUsize::new(total_batch), finish });
-        let sync_type = if initializing { INIT } else { DIFF };
-        for (index, batch) in contexts.chunks(SYNC_BATCH_SIZE).enumerate() {
-            let message =
-                ConfigWatchMessage::sync(pattern, sync_type, batch.to_vec(), (total_batch, index + 1));
-            self.notify(connection, Arc::new(message), Some(progress.clone()));
+        for batch in batches {
+            self.notify(connection, Arc::new(ConfigWatchMessage::Sync(batch)), Some(progress.clone()));
         }
         if let (0, Some(finish)) = (total_batch, &progress.finish) {
             self.notify(connection, finish.clone(), None);
@@ -200,15 +178,7 @@ struct SyncProgress {
 #[serde(untagged)]
 enum ConfigWatchMessage {
     /// `ConfigFuzzyWatchSyncRequest`
-    #[serde(rename_all = "camelCase")]
-    Sync {
-        group_key_pattern: ArcStr,
-        contexts: Vec<SyncContext>,
-        sync_type: &'static str,
-        total_batch: usize,
-        /// Starts at 1.
-        current_batch: usize,
-    },
+    Sync(SyncMessage<SyncContext>),
     /// `ConfigFuzzyWatchChangeNotifyRequest`
     #[serde(rename_all = "camelCase")]
     Change { group_key: String, change_type: &'static str },
@@ -222,24 +192,9 @@ struct SyncContext {
 }
 
 impl ConfigWatchMessage {
-    fn sync(
-        pattern: &FuzzyPattern,
-        sync_type: &'static str,
-        contexts: Vec<SyncContext>,
-        (total_batch, current_batch): (usize, usize),
-    ) -> Self {
-        Self::Sync {
-            group_key_pattern: pattern.text().clone(),
-            contexts,
-            sync_type,
-            total_batch,
-            current_batch,
-        }
-    }
-
     fn kind(&self) -> &'static str {
         match self {
-            Self::Sync { .. } => "ConfigFuzzyWatchSyncRequest",
+            Self::Sync(_) => "ConfigFuzzyWatchSyncRequest",
             Self::Change { .. } => "ConfigFuzzyWatchChangeNotifyRequest",
         }
     }
@@ -291,16 +246,13 @@ pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: Wat
     let connection = ctx.connection;
     let index = ctx.app.configs.index();
     let text = request.group_key_pattern.as_str();
-    if request.watch_type == "CANCEL_WATCH" {
+    if request.is_cancellation() {
         watches.cancel(text, &connection.id);
         return Ok(ctx.reply(EmptyBody {}));
     }
     let invalid_pattern = || {
-        let text = text.chars().take(MAX_ECHOED_PATTERN_CHARS).collect::<String>();
+        let text = request.quoted_pattern();
         HandlerError::Typed(invalid(format!("invalid pattern {text}: expected namespace>>group>>dataId")))
-    };
-    let over_limit = |error_code, message: &str| {
-        HandlerError::Typed(GrpcFailure { result_code: codes::FAIL, error_code, message: message.into() })
     };
     let pattern = FuzzyPattern::parse(text).ok_or_else(invalid_pattern)?;
     ctx.authorize(pattern.resource(ResourceKind::Configs))?;
@@ -309,15 +261,11 @@ pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: Wat
         ctx.app.ensure_caught_up_with(connection).await?;
     }
     if !watches.add(&pattern, ctx.principal.name().unwrap_or(&connection.ip), connection) {
-        return Err(over_limit(50310, "fuzzy watch pattern over limit"));
+        return Err(too_many_patterns());
     }
     // Search after adding the watch, so that no change is missed.
-    let matches: BTreeSet<ConfigKey> = index
-        .find_keys(pattern.resource(ResourceKind::Configs).namespace, MAX_MATCHES, |key| {
-            matches_key(&pattern, key)
-        })
-        .into_iter()
-        .collect();
+    let matches = index.find_keys(pattern.namespace(), MAX_MATCHES, |key| matches_key(&pattern, key));
+    let matches: BTreeSet<ConfigKey> = matches.into_iter().collect();
     let is_full = matches.len() >= MAX_MATCHES;
     let received = request.received_group_keys.unwrap_or_default();
     let received: BTreeSet<ConfigKey> =
@@ -332,7 +280,7 @@ pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: Wat
         watches.remove_connection(&connection.id);
     }
     if is_full {
-        return Err(over_limit(50311, "fuzzy watch pattern matched count over limit"));
+        return Err(too_many_matches());
     }
     Ok(ctx.reply(EmptyBody {}))
 }

@@ -11,6 +11,7 @@ mod corked;
 mod counters;
 mod error;
 mod framing;
+pub mod fuzzy;
 mod liveness;
 pub mod messages;
 mod metered;

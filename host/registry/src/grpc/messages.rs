@@ -4,7 +4,6 @@ use muster_core::{Instance, Metadata, ServiceKey};
 use muster_protocols::lenient;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
 
 /// Declares a request about one service.
 /// `#[serde(flatten)]` would copy all unknown fields into a tree of 16 times their size.
@@ -137,20 +136,6 @@ pub(super) struct ListRequest {
     pub page_no: i64,
     #[serde(deserialize_with = "lenient::whole")]
     pub page_size: i64,
-}
-
-/// `NamingFuzzyWatchRequest`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct WatchRequest {
-    #[serde(deserialize_with = "lenient::text")]
-    pub group_key_pattern: String,
-    /// The services that the client already knows.
-    pub received_group_keys: Option<BTreeSet<String>>,
-    #[serde(deserialize_with = "lenient::text")]
-    pub watch_type: String,
-    #[serde(deserialize_with = "lenient::flag")]
-    pub initializing: bool,
 }
 
 impl Default for ListRequest {

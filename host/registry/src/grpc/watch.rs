@@ -2,23 +2,19 @@
 
 use super::GrpcNaming;
 use super::fuzzy::{WatchMessage, WatchStatus};
-use super::messages::WatchRequest;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::fuzzy::FuzzyPattern;
+use muster_protocols::grpc::fuzzy::{WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
-    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
-    encode_server_request,
+    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes, encode_server_request,
 };
 use std::sync::Arc;
 
 /// Consecutive unacknowledged messages after which the connection is closed.
 const MAX_UNACKNOWLEDGED: u32 = 1_000;
-
-/// Maximum length of an invalid pattern in an error message.
-const MAX_QUOTED_CHARS: usize = 256;
 
 pub(super) struct WatchNotification {
     pub(super) grpc_naming: Arc<GrpcNaming>,
@@ -64,21 +60,18 @@ impl ServerRequest for WatchNotification {
 pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequest) -> GrpcResult {
     let grpc_naming = call.app;
     let connection = call.connection;
-    if request.watch_type == "CANCEL_WATCH" {
+    if request.is_cancellation() {
         grpc_naming.watches().cancel(&connection.id, &request.group_key_pattern);
         return Ok(call.reply(EmptyBody {}));
     }
-    let text = request.group_key_pattern.as_str();
-    let pattern = FuzzyPattern::parse(text).ok_or_else(|| {
-        let text = text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
+    let pattern = FuzzyPattern::parse(&request.group_key_pattern).ok_or_else(|| {
+        let text = request.quoted_pattern();
         GrpcFailure::coded(
             codes::INVALID,
             format!("invalid pattern {text}; expected namespace>>group>>service"),
         )
     })?;
     call.authorize(pattern.resource(ResourceKind::Services))?;
-    let failure =
-        |error_code, message: &str| HandlerError::Typed(GrpcFailure::with_error_code(error_code, message));
     let quotas = &grpc_naming.options.limits.quotas;
     let displaced = grpc_naming.watches().watch(
         &connection.id,
@@ -87,7 +80,7 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         request.initializing,
         quotas,
     );
-    let Some(displaced) = displaced else { return Err(failure(50310, "fuzzy watch pattern over limit")) };
+    let displaced = displaced.ok_or_else(too_many_patterns)?;
     // The protocol cannot end a watch, so close the connection. The client then repeats its request and is
     // rejected.
     for other in displaced.iter().filter_map(|id| grpc_naming.server.connection(id)) {
@@ -97,16 +90,11 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         );
         other.close.cancel();
     }
-    let with_instances = grpc_naming
-        .naming
-        .published()
-        .index(pattern.resource(ResourceKind::Services).namespace)
-        .with_instances;
+    let with_instances = grpc_naming.naming.published().index(pattern.namespace()).with_instances;
     let now = grpc_naming.clock.now();
-    let empty = std::collections::BTreeSet::new();
-    let received = request.received_group_keys.as_ref().unwrap_or(&empty);
+    let received = request.received_group_keys.unwrap_or_default();
     let status =
-        grpc_naming.watches().compare(now, &connection.id, &pattern, received, with_instances.iter());
+        grpc_naming.watches().compare(now, &connection.id, &pattern, &received, with_instances.iter());
     if grpc_naming.server.connection(&connection.id).is_none() {
         // The connection closed in the meantime, perhaps before the watch was added.
         grpc_naming.watches().remove_connection(&connection.id);
@@ -114,6 +102,6 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
     grpc_naming.watches_changed.notify_one();
     match status {
         WatchStatus::Active => Ok(call.reply(EmptyBody {})),
-        WatchStatus::AtMatchLimit => Err(failure(50311, "fuzzy watch pattern matched count over limit")),
+        WatchStatus::AtMatchLimit => Err(too_many_matches()),
     }
 }

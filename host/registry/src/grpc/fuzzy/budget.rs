@@ -1,7 +1,6 @@
 //! Fair sharing of a node's fuzzy watch patterns among its users.
 
 use arcstr::ArcStr;
-use muster_core::access::ResourceKind;
 use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use std::collections::BTreeMap;
@@ -24,13 +23,9 @@ pub(super) enum PatternAdmission {
 }
 
 impl OwnedPattern {
-    fn namespace(&self) -> &str {
-        self.pattern.resource(ResourceKind::Services).namespace
-    }
-
     /// Returns the tenant that the pattern is charged to: its user, or its namespace if it is anonymous.
     fn tenant(&self) -> (Option<&str>, &str) {
-        (self.user.as_deref(), if self.user.is_some() { "" } else { self.namespace() })
+        (self.user.as_deref(), if self.user.is_some() { "" } else { self.pattern.namespace() })
     }
 }
 
@@ -41,8 +36,9 @@ pub(super) fn admit(
     new: &OwnedPattern,
     quotas: &Quotas,
 ) -> PatternAdmission {
+    let namespace = new.pattern.namespace();
     let same_owner =
-        patterns.values().filter(|other| other.user == new.user && other.namespace() == new.namespace());
+        patterns.values().filter(|other| other.user == new.user && other.pattern.namespace() == namespace);
     if same_owner.count() >= quotas.fuzzy_patterns {
         return PatternAdmission::Refuse;
     }

@@ -10,6 +10,7 @@ use budget::{OwnedPattern, PatternAdmission};
 use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use muster_core::{Millis, ServiceKey};
+use muster_protocols::grpc::fuzzy::{SyncMessage, SyncType};
 use pattern::service_key;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,19 +40,7 @@ const RETRY_DELAY: Millis = Millis(1_000);
 #[serde(untagged)]
 pub(super) enum WatchMessage {
     /// `NamingFuzzyWatchSyncRequest`
-    #[serde(rename_all = "camelCase")]
-    Sync {
-        /// Initial sync, difference or finish.
-        sync_type: &'static str,
-        /// The pattern.
-        group_key_pattern: ArcStr,
-        /// At most ten entries.
-        contexts: Vec<SyncEntry>,
-        /// Number of messages in this sync.
-        total_batch: usize,
-        /// Position of this message, from 1.
-        current_batch: usize,
-    },
+    Sync(SyncMessage<SyncEntry>),
     /// `NamingFuzzyWatchChangeNotifyRequest`
     #[serde(rename_all = "camelCase")]
     Change {
@@ -72,9 +61,6 @@ pub(super) struct SyncEntry {
     changed_type: &'static str,
 }
 
-const INIT: &str = "FUZZY_WATCH_INIT_NOTIFY";
-const DIFF: &str = "FUZZY_WATCH_DIFF_SYNC_NOTIFY";
-const FINISH: &str = "FINISH_FUZZY_WATCH_INIT_NOTIFY";
 const CHANGED: &str = "FUZZY_WATCH_RESOURCE_CHANGED";
 const ADD: &str = "ADD_SERVICE";
 const DELETE: &str = "DELETE_SERVICE";
@@ -83,14 +69,14 @@ impl WatchMessage {
     /// Returns the payload type.
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Self::Sync { .. } => "NamingFuzzyWatchSyncRequest",
+            Self::Sync(_) => "NamingFuzzyWatchSyncRequest",
             Self::Change { .. } => "NamingFuzzyWatchChangeNotifyRequest",
         }
     }
 
     fn pattern(&self) -> Option<&ArcStr> {
         match self {
-            Self::Sync { group_key_pattern, .. } => Some(group_key_pattern),
+            Self::Sync(sync) => Some(&sync.group_key_pattern),
             Self::Change { .. } => None,
         }
     }
@@ -98,13 +84,13 @@ impl WatchMessage {
     /// Returns whether a change notification still reflects the service's state.
     fn is_current(&self, exists: &impl Fn(&str) -> bool) -> bool {
         match self {
-            Self::Sync { .. } => true,
+            Self::Sync(_) => true,
             Self::Change { service_key, changed_type, .. } => exists(service_key) == (*changed_type == ADD),
         }
     }
 
     fn is_finish(&self) -> bool {
-        matches!(self, Self::Sync { sync_type, .. } if *sync_type == FINISH)
+        matches!(self, Self::Sync(sync) if sync.sync_type == SyncType::Finish)
     }
 }
 
@@ -233,18 +219,11 @@ impl FuzzyWatches {
         let removed: Vec<&String> = sync.removed.iter().filter(|key| !exists(key)).collect();
         let contexts: Vec<SyncEntry> =
             added.chain(removed.iter().map(|key| sync_entry(key, DELETE))).collect();
-        let sync_type = if sync.initializing { INIT } else { DIFF };
-        let total_batch = contexts.len().div_ceil(SYNC_BATCH_SIZE);
+        let batches = SyncMessage::batches(text, sync.initializing, &contexts, SYNC_BATCH_SIZE);
         if let Some(watcher) = self.watchers.get_mut(watcher) {
-            watcher.unacknowledged = total_batch;
+            watcher.unacknowledged = batches.len();
         }
-        let batches = contexts.chunks(SYNC_BATCH_SIZE).enumerate().map(|(index, batch)| WatchMessage::Sync {
-            sync_type,
-            group_key_pattern: text.clone(),
-            contexts: batch.to_vec(),
-            total_batch,
-            current_batch: index + 1,
-        });
+        let batches = batches.into_iter().map(WatchMessage::Sync);
         let finish = (sync.initializing && contexts.is_empty()).then(|| finish_message(text));
         let deletions = removed.iter().map(|key| WatchMessage::Change {
             sync_type: CHANGED,
@@ -370,13 +349,7 @@ fn sync_entry(key: &str, changed_type: &'static str) -> SyncEntry {
 }
 
 fn finish_message(pattern: &ArcStr) -> WatchMessage {
-    WatchMessage::Sync {
-        sync_type: FINISH,
-        group_key_pattern: pattern.clone(),
-        contexts: Vec::new(),
-        total_batch: 1,
-        current_batch: 1,
-    }
+    WatchMessage::Sync(SyncMessage::finish(pattern, 1))
 }
 
 #[cfg(test)]

@@ -1,6 +1,10 @@
 use super::*;
 use arcstr::ArcStr;
 
+const INIT: &str = "FUZZY_WATCH_INIT_NOTIFY";
+const DIFF: &str = "FUZZY_WATCH_DIFF_SYNC_NOTIFY";
+const FINISH: &str = "FINISH_FUZZY_WATCH_INIT_NOTIFY";
+
 fn key(name: &str) -> ServiceKey {
     ServiceKey::new("", "", name)
 }
@@ -27,10 +31,14 @@ fn due(watches: &mut FuzzyWatches, now: u64, exists: bool) -> Vec<OutgoingMessag
     watches.due(Millis(now), |_| exists)
 }
 
+fn wire_name(sync_type: SyncType) -> String {
+    serde_json::to_value(sync_type).unwrap().as_str().unwrap().to_owned()
+}
+
 fn types(due: &[OutgoingMessage]) -> Vec<(String, usize, usize, usize)> {
     let summaries = due.iter().map(|(_, message)| match &**message {
-        WatchMessage::Sync { sync_type, contexts, total_batch, current_batch, .. } => {
-            ((*sync_type).to_owned(), contexts.len(), *total_batch, *current_batch)
+        WatchMessage::Sync(SyncMessage { sync_type, contexts, total_batch, current_batch, .. }) => {
+            (wire_name(*sync_type), contexts.len(), *total_batch, *current_batch)
         }
         WatchMessage::Change { changed_type, .. } => ((*changed_type).to_owned(), 0, 0, 0),
     });
@@ -80,8 +88,8 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     assert!(due(&mut watches, 9_000, true).is_empty());
     watch(&mut watches, "public>>*>>a*", &[known], false, &[]);
     let sent = due(&mut watches, 9_000, false);
-    let WatchMessage::Sync { contexts, sync_type, .. } = &*sent[0].1 else { unreachable!() };
-    assert_eq!((*sync_type, &contexts[0]), (DIFF, &sync_entry(known, DELETE)));
+    let WatchMessage::Sync(sync) = &*sent[0].1 else { unreachable!() };
+    assert_eq!((sync.sync_type, &sync.contexts[0]), (SyncType::Diff, &sync_entry(known, DELETE)));
     // Repeated for clients that ignore deletions in a sync.
     let WatchMessage::Change { service_key, changed_type, .. } = &*sent[1].1 else { unreachable!() };
     assert_eq!((&**service_key, *changed_type, sent.len()), (known, DELETE, 2));
