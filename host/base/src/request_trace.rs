@@ -213,38 +213,27 @@ impl Drop for RequestRecord {
         let user = self.user.get().map(String::as_str);
         let route = self.route.get().map_or(UNMATCHED_ROUTE, String::as_str);
         let duration_ms = self.started.elapsed().as_micros() as f64 / 1000.0;
-        match &self.source {
-            RequestSource::Client => {
-                let status = self.status.get().copied().unwrap_or(CLIENT_CLOSED_REQUEST);
-                tracing::info!(
-                    target: ACCESS_LOG_TARGET,
-                    parent: None,
-                    id,
-                    route,
-                    client,
-                    user,
-                    status,
-                    duration_ms,
-                    "request"
-                );
-            }
+        let status = self.status.get().copied().unwrap_or(CLIENT_CLOSED_REQUEST);
+        // A field that is `None` is omitted from the line.
+        let (message, status, member, call) = match &self.source {
+            RequestSource::Client => ("request", Some(status), None, None),
             RequestSource::Member { member, call } => {
-                let member = *member;
-                let call = call.as_str();
-                tracing::info!(
-                    target: ACCESS_LOG_TARGET,
-                    parent: None,
-                    id,
-                    route,
-                    client,
-                    user,
-                    member,
-                    call,
-                    duration_ms,
-                    "forwarded request"
-                );
+                ("forwarded request", None, Some(*member), Some(&**call))
             }
-        }
+        };
+        tracing::info!(
+            target: ACCESS_LOG_TARGET,
+            parent: None,
+            id,
+            route,
+            client,
+            user,
+            status,
+            member,
+            call,
+            duration_ms,
+            "{message}"
+        );
     }
 }
 
