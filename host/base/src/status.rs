@@ -6,6 +6,7 @@
 
 use arc_swap::ArcSwapOption;
 use muster_core::cluster::fitness::{Defect, Fitness};
+use muster_core::cluster::write_failure::WriteFailure;
 use muster_core::switches::Switches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -59,18 +60,24 @@ impl ServerStatus {
 const NOT_READY_MESSAGE: &str = "naming not in readiness";
 
 /// A condition that is either met (the default) or failed with a reason.
-#[derive(Debug, Default)]
-pub struct StatusCondition(ArcSwapOption<String>);
+#[derive(Debug)]
+pub struct StatusCondition<T = String>(ArcSwapOption<T>);
 
-impl StatusCondition {
+impl<T> Default for StatusCondition<T> {
+    fn default() -> Self {
+        Self(ArcSwapOption::empty())
+    }
+}
+
+impl<T> StatusCondition<T> {
     /// Marks the condition as failed if there is a `failure`, which is shown to operators, and
     /// as met otherwise.
-    pub fn set(&self, failure: Option<String>) {
+    pub fn set(&self, failure: Option<T>) {
         self.0.store(failure.map(Arc::new));
     }
 
     /// Returns the failure reason, if any.
-    pub fn failure(&self) -> Option<Arc<String>> {
+    pub fn failure(&self) -> Option<Arc<T>> {
         self.0.load_full()
     }
 }
@@ -89,7 +96,7 @@ pub struct NodeStatus {
     /// Nothing suggests that the durable data are stale now. Otherwise HTTP reads are marked.
     pub data_fresh: StatusCondition,
     /// Durable writes are possible now.
-    pub writes_possible: StatusCondition,
+    pub writes_possible: StatusCondition<WriteFailure>,
     /// The latest reload of the settings and certificates, if any, succeeded.
     pub reload: StatusCondition,
 }
@@ -188,7 +195,7 @@ mod tests {
         let status = NodeStatus::default();
         assert_eq!(status.not_ready_reason().as_deref(), Some("naming not in readiness"));
         status.set(ServerStatus::Up, None);
-        status.writes_possible.set(Some("no leader".into()));
+        status.writes_possible.set(Some(WriteFailure::other("the store has stopped")));
         assert_eq!(status.not_ready_reason(), None);
         status.set(ServerStatus::Down, Some("no data".into()));
         assert_eq!(status.not_ready_reason().as_deref(), Some("no data"));

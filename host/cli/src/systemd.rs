@@ -108,7 +108,7 @@ fn open(name: &str) -> io::Result<(UnixDatagram, SocketAddr)> {
 fn describe(status: &NodeStatus) -> String {
     match (status.not_ready_reason(), status.writes_possible.failure()) {
         (Some(reason), _) => format!("not ready for clients: {}", escape::line(&reason)),
-        (None, Some(reason)) => format!("serving, without durable writes: {}", escape::line(&reason)),
+        (None, Some(failure)) => format!("serving, without durable writes: {}", escape::line(&failure.text)),
         (None, None) => "serving".to_owned(),
     }
 }

@@ -71,7 +71,12 @@ impl NodeError {
 
     /// Returns whether the node has refused the request for the reason `expected`.
     pub fn has_reason(&self, expected: &ErrorReason) -> bool {
-        matches!(self, Self::Rejected { reason, .. } if reason.as_deref() == Some(expected))
+        self.reason() == Some(expected)
+    }
+
+    /// Returns the reason for which the node has refused the request.
+    pub fn reason(&self) -> Option<&ErrorReason> {
+        if let Self::Rejected { reason, .. } = self { reason.as_deref() } else { None }
     }
 
     pub fn is_not_found(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Results of importing items from another server.
 
+use crate::validate::InvalidParam;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,9 @@ pub struct ImportResult {
     /// The validation error of a refused item.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// Whether the setting `compat.relaxed-names` would remove the refusal. Release 0.7.0 omits it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relaxable: bool,
 }
 
 impl ImportStatus {
@@ -42,7 +46,7 @@ impl ImportStatus {
 
     /// Returns a result with a reason code.
     pub fn because(self, code: &str) -> ImportResult {
-        ImportResult { status: self, code: code.to_owned(), message: String::new() }
+        ImportResult { status: self, code: code.to_owned(), message: String::new(), relaxable: false }
     }
 }
 
@@ -50,6 +54,11 @@ impl ImportResult {
     /// Returns the result for an item that failed validation.
     pub fn refused(code: &str, error: impl std::fmt::Display) -> Self {
         Self { message: error.to_string(), ..ImportStatus::Refused.because(code) }
+    }
+
+    /// Returns the result for an item with an invalid name or value.
+    pub fn invalid(code: &str, error: InvalidParam) -> Self {
+        Self { relaxable: matches!(error, InvalidParam::NeedsRelaxedNames(_)), ..Self::refused(code, error) }
     }
 }
 

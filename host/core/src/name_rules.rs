@@ -79,9 +79,7 @@ mod tests {
     fn only_letters_are_added_and_only_their_refusal_names_the_setting() {
         assert_eq!(NameRules::Relaxed.config("订单组", "订单服务.yaml"), Ok(()));
         let refusal = NameRules::Strict.config("G", "订单.yaml").unwrap_err().to_string();
-        assert!(
-            refusal.starts_with("Param 'dataId' is illegal") && validate::suggests_relaxed_names(&refusal)
-        );
+        assert!(refusal.starts_with("Param 'dataId' is illegal") && refusal.contains("compat.relaxed-names"));
         for rules in [NameRules::Strict, NameRules::Relaxed] {
             for bad in ["订 单", "订/单", "订%单", "订\u{2}单"] {
                 assert_eq!(rules.config("G", bad), Err(InvalidParam::Characters { label: "dataId" }));

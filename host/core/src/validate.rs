@@ -44,14 +44,8 @@ pub enum InvalidParam {
     NeedsRelaxedNames(Box<Self>),
 }
 
-const RELAXED_NAMES_SETTING: &str = "compat.relaxed-names";
-
-/// Returns whether a node's `refusal` quotes [`InvalidParam::NeedsRelaxedNames`].
-///
-/// Nacos's routes refuse a name in plain text, and the import results of release 0.5.0 have no code for it.
-pub fn suggests_relaxed_names(refusal: &str) -> bool {
-    refusal.contains(RELAXED_NAMES_SETTING)
-}
+/// The setting that [`InvalidParam::NeedsRelaxedNames`] names.
+pub const RELAXED_NAMES_SETTING: &str = "compat.relaxed-names";
 
 /// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.
 struct ParamRule {

@@ -39,7 +39,7 @@ pub(super) async fn check(
         return Ok(());
     }
     let limits = target_limits(server).await?;
-    let explain = |error: InvalidParam| ImportResult::refused("param-check", error);
+    let explain = |error: InvalidParam| ImportResult::invalid("param-check", error);
     services.0.retain(|name, (_, instances)| {
         let key = ServiceKey::new(&name.namespace, &name.group, &name.name);
         let service = limits.check_service(&key).map_err(explain);

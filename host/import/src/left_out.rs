@@ -2,7 +2,8 @@
 
 use super::entry::{Kind, Label};
 use crate::source::{Effect, Notice};
-use muster_core::validate::suggests_relaxed_names;
+use muster_core::import::ImportResult;
+use muster_core::validate::RELAXED_NAMES_SETTING;
 use serde_json::{Value, json};
 use std::fmt;
 
@@ -29,10 +30,11 @@ pub(super) struct LeftOut {
 }
 
 impl LeftOut {
-    /// `code` is that of the node's result.
-    pub(super) fn refused(label: Label, code: &str, reason: &str) -> Self {
-        let remedy = match code {
-            _ if suggests_relaxed_names(reason) => "Or change it in the source and in its clients",
+    pub(super) fn refused(label: Label, result: &ImportResult, reason: &str) -> Self {
+        // A node of 0.7.0 only names the setting in its message.
+        let is_relaxable = result.relaxable || result.message.contains(RELAXED_NAMES_SETTING);
+        let remedy = match result.code.as_str() {
+            _ if is_relaxable => "Or change it in the source and in its clients",
             "invalid-name" => "Rename it in the source and in its clients",
             "admission" => "Change it in its application",
             "param-check" => "Change it in its application, or set naming.param-check = false on the server",
@@ -50,7 +52,14 @@ impl LeftOut {
     }
 
     pub(super) fn failed(label: Label, reason: &str) -> Self {
-        Self { cause: Cause::Failed, remedy: "Repeat the import", ..Self::refused(label, "", reason) }
+        let kind = label.kind.as_str();
+        Self {
+            cause: Cause::Failed,
+            kind,
+            name: label.name,
+            reason: reason.into(),
+            remedy: "Repeat the import",
+        }
     }
 
     /// Returns `None` unless the notice is a loss.

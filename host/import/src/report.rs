@@ -130,9 +130,7 @@ impl Report {
         *counts.entry(result.status).or_default() += 1;
         match result.status {
             ImportStatus::Conflicting => self.conflicts.push((label, reason(result).to_owned())),
-            ImportStatus::Refused => {
-                self.left_out.push(LeftOut::refused(label, &result.code, reason(result)))
-            }
+            ImportStatus::Refused => self.left_out.push(LeftOut::refused(label, result, reason(result))),
             _ if !result.code.is_empty() => self.note(&result.code, label.name),
             _ => {}
         }

@@ -6,8 +6,10 @@ use super::target::{Mode, is_bad_request};
 use crate::source::{Instance, Record, Service, ServiceName};
 use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedInstance};
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
+use muster_api::reasons::ErrorReason;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
+use muster_command::node_error::NodeError;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
@@ -343,21 +345,21 @@ pub(super) async fn copy(
 ) -> Result<Vec<(PartId, ImportResult)>, Failure> {
     let mut ids: BTreeSet<&PartId> = service.parts.keys().chain(before.parts.keys()).collect();
     ids.retain(|id| service.parts.get(id) != before.parts.get(id));
-    let refuse_all = |reason: String| {
-        Ok(ids.iter().map(|id| ((*id).clone(), ImportResult::refused("invalid", &reason))).collect())
-    };
+    let refuse_all =
+        |result: ImportResult| Ok(ids.iter().map(|id| ((*id).clone(), result.clone())).collect());
     if ids.is_empty() {
         return Ok(Vec::new());
     }
     let client = client(server, name);
     // Which names are valid depends on the node's settings.
     let state = match client.current_state().await {
-        Err(failure) if is_bad_request(&failure) => return refuse_all(failure.error.to_string()),
+        Err(failure) if is_bad_request(&failure) => return refuse_all(refusal(&failure.error)),
         state => state?,
     };
     if let Some(state) = state.as_ref().filter(|state| state.ephemeral != service.ephemeral) {
         let kind = if state.ephemeral { "ephemeral" } else { "persistent" };
-        return refuse_all(format!("Muster has a service of {kind} instances with this name"));
+        let reason = format!("Muster has a service of {kind} instances with this name");
+        return refuse_all(ImportResult::refused("invalid", reason));
     }
     let target = TargetService::new(client, state);
     let mut results = Vec::new();
@@ -378,7 +380,7 @@ pub(super) async fn copy(
                 // It is a refusal of this part only if the node still responds.
                 target.client.current_state().await?;
                 match failure {
-                    Failure::Request(request) => ImportResult::refused("invalid", request.error),
+                    Failure::Request(request) => refusal(&request.error),
                     other => ImportResult::refused("invalid", other),
                 }
             }
@@ -386,4 +388,16 @@ pub(super) async fn copy(
         results.push((id.clone(), result));
     }
     Ok(results)
+}
+
+/// Returns the result for a part that the node has refused.
+fn refusal(error: &NodeError) -> ImportResult {
+    let relaxable = match error.reason() {
+        Some(
+            ErrorReason::ParameterTooLong { relaxable, .. }
+            | ErrorReason::InvalidCharacters { relaxable, .. },
+        ) => *relaxable,
+        _ => false,
+    };
+    ImportResult { relaxable, ..ImportResult::refused("invalid", error) }
 }

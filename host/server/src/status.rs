@@ -145,7 +145,7 @@ impl StatusCollector {
             data_current: condition(&status.data_current),
             data_fresh: Some(condition(&status.data_fresh)),
             lag: Some(status.fitness().lag()),
-            writes_possible: condition(&status.writes_possible),
+            writes_possible: MemberCondition::of_writes(status.writes_possible.failure().as_deref()),
             reload: Some(condition(&status.reload)),
             raft: raft_progress(store, &durable),
             disk: durable.disk,

@@ -71,7 +71,8 @@ pub struct NotApproved {
 impl NotApproved {
     /// Returns whether `reason` quotes this error for the package with this `digest`.
     ///
-    /// A member's reason for a rollback is a text in the Raft log, which release 0.5.0 writes too.
+    /// The reason for a rollback is a text in the plugin's row, which must be the same on members of 0.7.0.
+    /// Only the digest is searched, so the wording may change.
     pub fn is_quoted_in(reason: &str, digest: &str) -> bool {
         reason.contains(digest)
     }

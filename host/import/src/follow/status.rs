@@ -221,6 +221,7 @@ impl FollowStatus {
 mod tests {
     use super::*;
     use crate::entry::{Kind, Label};
+    use muster_core::import::ImportStatus;
 
     #[test]
     fn item_of_the_first_copy_is_forgotten_once_a_round_has_copied_it() {
@@ -232,7 +233,7 @@ mod tests {
             (Kind::History, false, true, [true, true]),
         ] {
             let label = Label { kind, namespace: String::new(), name: "a".into() };
-            let left_out = [LeftOut::refused(label.clone(), "", "it is refused")];
+            let left_out = [LeftOut::refused(label.clone(), &ImportStatus::Refused.into(), "it is refused")];
             let mut status = FollowStatus::new(&left_out, allows_partial, is_two_way);
             status.add(Lane::Configs, format!("{label} is not copied"), Gap::LeftOut);
             let is_incomplete = [(); 2].map(|()| {

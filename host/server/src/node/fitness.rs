@@ -7,7 +7,7 @@ use muster_cluster::{MemberLinks, MemberRoster, ServiceRecordFile};
 use muster_config::ConfigService;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::{DataState, Defect, Fitness, FitnessTracker, Observation};
-use muster_core::cluster::write_failure::NO_LEADER;
+use muster_core::cluster::write_failure::{NO_LEADER, ProposeErrorKind, WriteFailure};
 use muster_raft::{IdentityRejection, JoinState, NotLoaded, ProposeError, RaftRole, RaftStatus, Store};
 use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
@@ -109,9 +109,9 @@ impl FitnessMonitor {
         self.status.data_current.set(unless(fitness.is_current()));
         self.status.data_loaded.set(not_loaded.or_else(|| unless(!fitness.is_withdrawn)));
         let is_stalled = !fitness.has_quorum && self.store.is_disk_stalled();
-        let stalled = is_stalled.then(|| format!("{NO_LEADER}, and its disk does not complete a write"));
+        let stalled = is_stalled.then(|| without_leader(", and its disk does not complete a write"));
         let unwritable = stalled.or_else(|| unwritable_reason(self.store.is_writable().err(), &raft));
-        self.status.writes_possible.set(unwritable.or(stale));
+        self.status.writes_possible.set(unwritable.or(stale.map(WriteFailure::other)));
         self.status.set_fitness(fitness);
     }
 
@@ -210,19 +210,29 @@ fn log_change(previous: Fitness, fitness: Fitness, reason: Option<&str>) {
 }
 
 /// Explains to operators why writes fail, with more detail than clients get.
-fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option<String> {
+fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option<WriteFailure> {
     let voters = raft.members.iter().filter(|member| member.voter).count();
     match (refusal, raft.role) {
         (None | Some(ProposeError::NoLeader), RaftRole::Stopped) => {
-            Some("the store of this node has stopped".into())
+            Some(WriteFailure::other("the store of this node has stopped"))
         }
-        (Some(ProposeError::NoLeader), _) if voters == 0 => Some("this node belongs to no group yet".into()),
+        (Some(ProposeError::NoLeader), _) if voters == 0 => {
+            Some(WriteFailure::other("this node belongs to no group yet"))
+        }
         (Some(ProposeError::NoLeader), _) => {
             let needed = voters / 2 + 1;
-            Some(format!("{NO_LEADER}: a quorum of {needed} of the {voters} voters must reach each other"))
+            Some(without_leader(&format!(
+                ": a quorum of {needed} of the {voters} voters must reach each other"
+            )))
         }
-        (refusal, _) => refusal.map(|refusal| refusal.to_string()),
+        (refusal, _) => {
+            refusal.map(|refusal| WriteFailure { kind: refusal.kind(), text: refusal.to_string() })
+        }
     }
+}
+
+fn without_leader(details: &str) -> WriteFailure {
+    WriteFailure { kind: ProposeErrorKind::NoLeader, text: format!("{NO_LEADER}{details}") }
 }
 
 /// Returns why this node's durable data is not up to date.
@@ -265,17 +275,21 @@ mod tests {
         assert_eq!(unwritable_reason(None, &raft(RaftRole::Follower, 3)), None);
         let reason_for =
             |role, voters| unwritable_reason(Some(ProposeError::NoLeader), &raft(role, voters)).unwrap();
-        assert!(reason_for(RaftRole::Candidate, 5).contains("3 of the 5 voters"));
-        assert!(reason_for(RaftRole::Leader, 3).contains("2 of the 3 voters"));
-        assert!(reason_for(RaftRole::Learner, 0).contains("no group"));
-        assert!(unwritable_reason(None, &raft(RaftRole::Stopped, 1)).unwrap().contains("stopped"));
+        assert_eq!(reason_for(RaftRole::Candidate, 5).kind, ProposeErrorKind::NoLeader);
+        assert!(reason_for(RaftRole::Candidate, 5).text.contains("3 of the 5 voters"));
+        assert!(reason_for(RaftRole::Leader, 3).text.contains("2 of the 3 voters"));
+        assert!(reason_for(RaftRole::Learner, 0).text.contains("no group"));
+        assert!(unwritable_reason(None, &raft(RaftRole::Stopped, 1)).unwrap().text.contains("stopped"));
     }
 
     #[test]
     fn other_refusals_keep_their_reason() {
         let refusal = ProposeError::Refused { reason: "another group".into() };
         assert!(
-            unwritable_reason(Some(refusal), &raft(RaftRole::Learner, 0)).unwrap().contains("another group")
+            unwritable_reason(Some(refusal), &raft(RaftRole::Learner, 0))
+                .unwrap()
+                .text
+                .contains("another group")
         );
     }
 }

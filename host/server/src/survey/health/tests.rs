@@ -170,10 +170,14 @@ fn what_a_member_reports_is_a_problem_with_advice() {
     let full = muster_raft::ProposeError::DiskFull { reason: "the disk of this node is full".into() };
     let no = failing("because");
     let disk = |file: Option<u64>, free: u64| json!({"fileBytes": file, "freeBytes": free});
-    let cases: [(Value, &[&str]); 11] = [
+    let cases: [(Value, &[&str]); 12] = [
         (json!({"ready": no}), &["member-not-ready: 127.0.0.3:8848 is not ready: because"]),
         (json!({"ready": no, "dataLoaded": no}), &["is not ready and refuses clients: because"]),
         (json!({"writesPossible": failing("no leader")}), &["-> other members accept writes"]),
+        (
+            json!({"writesPossible": {"ok": false, "reason": "other words", "cause": {"code": "disk-full"}}}),
+            &["other words -> free space on the disk"],
+        ),
         (json!({"writesPossible": no}), &["through 127.0.0.3:8848: because -> check the logs"]),
         (json!({"writesPossible": failing(&full.to_string())}), &["-> free space on the disk"]),
         (

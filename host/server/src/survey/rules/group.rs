@@ -3,7 +3,7 @@
 use super::member::write_failure;
 use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
-use muster_api::members::RaftMember;
+use muster_api::members::{MemberCondition, RaftMember};
 use muster_api::overview::ProblemCode as Code;
 use muster_cluster::raft_address;
 use muster_core::cluster::NodeId;
@@ -14,16 +14,18 @@ pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
     if quorum.available {
         return None;
     }
-    let mut unwritable = BTreeMap::<&str, Vec<&str>>::new();
+    let mut unwritable = BTreeMap::<&str, (&MemberCondition, Vec<&str>)>::new();
     for member in &survey.members {
         let intact = member.status.as_ref().filter(|status| status.raft.corruption.is_none());
-        if let Some(reason) = intact.and_then(|status| status.writes_possible.failure()) {
-            unwritable.entry(reason).or_default().push(&member.listed.address);
+        if let Some(writes) = intact.map(|status| &status.writes_possible)
+            && let Some(reason) = writes.failure()
+        {
+            unwritable.entry(reason).or_insert((writes, Vec::new())).1.push(&member.listed.address);
         }
     }
     let mut findings: Vec<_> = unwritable
-        .into_iter()
-        .map(|(reason, members)| write_failure(survey, &members.join(", "), reason))
+        .into_values()
+        .map(|(writes, members)| write_failure(survey, &members.join(", "), writes))
         .collect();
     // A leader takes a moment to notice that its majority is gone.
     if findings.is_empty() {

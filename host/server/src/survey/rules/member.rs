@@ -3,14 +3,14 @@
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem};
 use muster_api::access::{ClientAccess, ProviderStatus};
-use muster_api::members::{RaftCorruption, ServerCertificate, StatusReport};
+use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
+use muster_api::reasons::ErrorReason;
 use muster_base::date::format_utc;
 use muster_cluster::ConnectFailure;
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::lag::Lag;
-use muster_core::cluster::write_failure::WriteFailureCause;
 
 /// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
 /// snapshot transfer.
@@ -143,17 +143,18 @@ fn readiness(name: &str, status: &StatusReport) -> Option<Problem> {
 /// Without a quorum, the failures of all members are one problem.
 fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<Problem> {
     let reason = status.writes_possible.failure().filter(|_| survey.quorum().available)?;
-    let Finding { what, advice } = write_failure(survey, name, reason);
+    let Finding { what, advice } = write_failure(survey, name, &status.writes_possible);
     Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
 }
 
 /// Describes failing durable writes.
-pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str) -> Finding {
-    let cause = WriteFailureCause::of(reason);
-    let advice = if cause == WriteFailureCause::DiskFull {
+pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &MemberCondition) -> Finding {
+    let reason = writes.failure().unwrap_or_default();
+    let cause = writes.write_failure_cause();
+    let advice = if cause == Some(ErrorReason::DiskFull) {
         "free space on the disk, or delete configurations, which works on a full disk; writes resume \
          automatically"
-    } else if cause == WriteFailureCause::Other {
+    } else if cause != Some(ErrorReason::NoLeader) {
         "check the logs of these members"
     } else if survey.quorum().available {
         "other members accept writes; check the network between this one and the leader"
