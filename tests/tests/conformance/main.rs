@@ -70,6 +70,7 @@ mod prometheus;
 mod proxied_clients;
 mod query;
 mod relaxed_names;
+mod released_nodes;
 mod reload;
 mod route_permissions;
 mod script_checks;

@@ -85,6 +85,7 @@ async fn files_of_every_release_keep_their_rows() {
         "d8879294",
         "d1fc8dab",
         "b27c630f",
+        "d3d17eee",
     ] {
         assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }

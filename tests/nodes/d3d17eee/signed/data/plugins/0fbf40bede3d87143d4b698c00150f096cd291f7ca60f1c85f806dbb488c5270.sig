@@ -1,0 +1,2 @@
+muster plugin signature v1
+ed25519:pBEA9tGAXtP8ZM1v6odqcANhvU7cNAukRrPYeMg9EoY= KkusQaXtFx8NEqbi1M7MnArL3ppM3p5+hD1883UQclw98vb129kInxd57VInStd75V+PVKoz6Pxj+Oic5ckKBg==

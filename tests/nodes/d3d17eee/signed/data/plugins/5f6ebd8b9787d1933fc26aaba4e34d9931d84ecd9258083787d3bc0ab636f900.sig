@@ -1,0 +1,2 @@
+muster plugin signature v1
+ed25519:pBEA9tGAXtP8ZM1v6odqcANhvU7cNAukRrPYeMg9EoY= tsJpG0qiYHWU+/tSDhUa38bT7L8x2b204xjNT7IVKvx/k0Gr+G8/mRrFZyOHnzTgJA7C86pGj6KCV+RHoOrmAQ==

@@ -1,0 +1,2 @@
+muster plugin signature v1
+ed25519:pBEA9tGAXtP8ZM1v6odqcANhvU7cNAukRrPYeMg9EoY= 5T58pV1vwk97g3UaVcq/UFsMSRwmmJ59XK5+0Q9sZYp1v4M9YLRl6/gdpbZgxULJ8Q+7F5AqAkMvRJOFWKUODQ==
