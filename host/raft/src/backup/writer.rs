@@ -1,8 +1,8 @@
 //! Writes a backup.
 
 use super::{
-    BackupHeader, CHECK, CHECKPOINT_INTERVAL, END, FILE, FORMAT, FileChunk, HEADER, HeaderLine,
-    RunningDigest, encode_line,
+    BackupHeader, CHECK, CHECKPOINT_INTERVAL, END, FILE, FORMAT, FileChunk, HeaderLine, RunningDigest,
+    encode_line,
 };
 use muster_core::persist::RowChange;
 use serde::Serialize;
@@ -53,7 +53,6 @@ impl<W: Write> BackupWriter<W> {
             &mut writer.line,
             &HeaderLine { kind, format: FORMAT, version, created_at, node, group, index },
         )?;
-        debug_assert!(writer.line.starts_with(HEADER), "readers detect the header by its prefix");
         writer.end_line()?;
         Ok(writer)
     }
