@@ -3,11 +3,12 @@
 //! It injects loss, delay, duplication, reordering, partitions, broken links, crashes, shutdowns, restarts,
 //! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. A failing seed is
 //! printed; add it to [`REGRESSION_SEEDS`]. `pair` has scripted scenarios for two nodes, and `trio` for
-//! failovers and broken links.
+//! failovers and broken links. Both run on the network of `scripted`.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
 mod pair;
+mod scripted;
 mod trio;
 mod world;
 

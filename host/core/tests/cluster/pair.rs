@@ -1,84 +1,49 @@
 //! Two nodes whose messages a test delivers, delays or drops.
 
+use crate::scripted::{Lists, Network, id, orders};
 use muster_core::cluster::fitness::Fitness;
-use muster_core::cluster::{DistroMessage, MemberView, NodeId};
+use muster_core::cluster::{DistroMessage, NodeId};
 use muster_core::naming::{
     CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, SeedLifetime, ServiceSnapshot,
     Subscription,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
+const IDS: [NodeId; 2] = [id(0), id(1)];
 
-struct Pair {
-    now: Millis,
-    /// The time for which each node was stalled.
-    stalled: [Millis; 2],
-    nodes: [Naming; 2],
-    lists: [BTreeMap<ServiceKey, Arc<ServiceSnapshot>>; 2],
-    /// Messages in flight with their sender, in order.
-    wire: VecDeque<(usize, DistroMessage)>,
-}
+/// The current list of each service.
+type CurrentLists = BTreeMap<ServiceKey, Arc<ServiceSnapshot>>;
+type Pair = Network<2, CurrentLists>;
 
-fn orders() -> ServiceKey {
-    ServiceKey::new("", "", "orders")
+impl Lists for CurrentLists {
+    fn record(&mut self, effect: Effect) {
+        match effect {
+            Effect::Publish(snapshot) => drop(self.insert(snapshot.key.clone(), snapshot)),
+            Effect::Unpublish(key) => drop(self.remove(&key)),
+            _ => {}
+        }
+    }
 }
 
 impl Pair {
     fn new() -> Self {
-        let mut pair = Self {
-            now: Millis(1_700_000_000_000),
-            stalled: [Millis(0); 2],
-            nodes: [Naming::default(), Naming::default()],
-            lists: Default::default(),
-            wire: VecDeque::new(),
-        };
-        for (node, id) in IDS.into_iter().enumerate() {
-            pair.nodes[node].join(id);
-            pair.step(node, |naming, now| naming.load(now));
-        }
-        pair.set_peer_serving(0, true);
-        pair.set_peer_serving(1, true);
+        let mut pair = Self::joined();
+        (0..2).for_each(|node| pair.step(node, Naming::load));
+        (0..2).for_each(|node| pair.set_peer_serving(node, true));
         pair
     }
 
     fn set_peer_serving(&mut self, node: usize, is_serving: bool) {
-        let view = MemberView {
-            suspected: Default::default(),
-            others: BTreeMap::from([(IDS[1 - node], is_serving)]),
-        };
-        self.step(node, |naming, now| naming.set_view(now, view));
-    }
-
-    fn step<T>(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis) -> T) -> T {
-        let uptime = self.now - self.stalled[node];
-        self.nodes[node].set_wall_time(uptime, self.now);
-        let result = work(&mut self.nodes[node], uptime);
-        for effect in self.nodes[node].take_effects(uptime) {
-            match effect {
-                Effect::Publish(snapshot) => {
-                    self.lists[node].insert(snapshot.key.clone(), snapshot);
-                }
-                Effect::Unpublish(key) => drop(self.lists[node].remove(&key)),
-                Effect::Send { message, .. } => self.wire.push_back((node, *message)),
-                _ => {}
-            }
-        }
-        result
+        self.set_view(node, |_| is_serving);
     }
 
     /// Delivers messages until none is left, dropping those for which `lost` returns `true`.
     fn deliver(&mut self, lost: impl Fn(usize, &DistroMessage) -> bool) {
-        for _ in 0..1_000 {
-            let Some((from, message)) = self.wire.pop_front() else { return };
-            if !lost(from, &message) {
-                self.step(1 - from, |naming, now| naming.receive(now, IDS[from], message));
-            }
-        }
-        panic!("the nodes keep sending messages: {:?}", self.wire);
+        let has_ended = (0..1_000).any(|_| !self.deliver_next(&lost));
+        assert!(has_ended, "the nodes keep sending messages: {:?}", self.wire);
     }
 
     fn settle(&mut self) {
@@ -165,7 +130,7 @@ fn n329_a_change_is_sent_in_the_step_that_makes_it() {
     let mut pair = Pair::new();
     pair.settle();
     pair.register(0, 8_080);
-    assert!(matches!(pair.wire.front(), Some((0, DistroMessage::Sync { .. }))));
+    assert!(matches!(pair.wire.front(), Some((0, 1, DistroMessage::Sync { .. }))));
     pair.settle();
     pair.assert_both(&[(8_080, true)]);
     pair.deregister(1, 8_080);
@@ -341,8 +306,7 @@ fn n336_a_node_that_starts_has_all_data_before_it_serves() {
         pair.register(0, port);
     }
     pair.deliver(|_, _| true);
-    pair.nodes[1] = Naming::default();
-    pair.nodes[1].join(IDS[1]);
+    pair.replace(1);
     pair.set_peer_serving(1, true);
     pair.step(1, |naming, now| naming.load(now));
     assert!(!pair.nodes[1].is_loaded());
@@ -356,8 +320,7 @@ fn loading_pair() -> Pair {
     let mut pair = Pair::new();
     (0..1_300).for_each(|port| pair.register(0, port));
     pair.settle();
-    pair.nodes[1] = Naming::default();
-    pair.nodes[1].join(IDS[1]);
+    pair.replace(1);
     pair.lists[1].clear();
     pair.set_peer_serving(1, true);
     pair.step(1, |naming, now| naming.load(now));
@@ -380,13 +343,14 @@ fn a_busy_member_delays_the_initial_load_instead_of_ending_it() {
 #[test]
 fn one_request_loads_several_pages_unless_the_member_is_older() {
     for (is_older, expected) in [(false, 1), (true, 3)] {
-        let (mut pair, mut requests) = (loading_pair(), 0);
-        while let Some((from, mut message)) = pair.wire.pop_front() {
+        let mut pair = loading_pair();
+        let mut requests = 0;
+        while let Some((from, to, mut message)) = pair.wire.pop_front() {
             if let DistroMessage::Load { read_ahead, .. } = &mut message {
                 requests += 1;
                 *read_ahead = if is_older { 0 } else { *read_ahead };
             }
-            pair.step(1 - from, |naming, now| naming.receive(now, IDS[from], message));
+            pair.step(to, |naming, now| naming.receive(now, IDS[from], message));
         }
         assert!(pair.nodes[1].is_loaded());
         assert_eq!((requests, pair.listed(1).len()), (expected, 1_300));
@@ -633,8 +597,7 @@ fn anti_entropy_of_a_large_registry_takes_several_steps() {
     });
     assert!(pair.wire.is_empty(), "the scan has only begun");
     // The second node has lost everything, and misses no sync.
-    pair.nodes[1] = Naming::default();
-    pair.nodes[1].join(IDS[1]);
+    pair.replace(1);
     pair.step(1, |naming, now| naming.load(now));
     pair.set_peer_serving(1, true);
     pair.advance(1, |_, _| false);
@@ -699,8 +662,7 @@ fn anti_entropy_repairs_lost_records() {
     }
     pair.settle();
     // Simulate unnoticed data loss by replacing the node with an empty one.
-    pair.nodes[1] = Naming::default();
-    pair.nodes[1].join(IDS[1]);
+    pair.replace(1);
     pair.lists[1].clear();
     pair.step(1, |naming, now| naming.load(now));
     pair.set_peer_serving(1, true);
@@ -714,9 +676,9 @@ fn anti_entropy_repairs_lost_records() {
     pair.now = pair.now + Millis::from_secs(5);
     pair.step(0, |naming, now| naming.tick(now));
     let verifies: Vec<_> =
-        pair.wire.iter().filter(|(_, m)| matches!(m, DistroMessage::Verify { .. })).collect();
+        pair.wire.iter().filter(|(.., m)| matches!(m, DistroMessage::Verify { .. })).collect();
     assert_eq!(verifies.len(), 1);
-    assert!(serde_json::to_string(&verifies[0].1).unwrap().len() < 200);
+    assert!(serde_json::to_string(&verifies[0].2).unwrap().len() < 200);
 }
 
 #[test]
@@ -741,8 +703,7 @@ fn connections_from_before_a_restart_stay_for_the_reconnect_grace() {
     let mut pair = Pair::new();
     pair.connect(0, "1_10.0.1.1_9000");
     pair.settle();
-    pair.nodes[0] = Naming::default();
-    pair.nodes[0].join(IDS[0]);
+    pair.replace(0);
     pair.lists[0].clear();
     pair.set_peer_serving(0, true);
     pair.step(0, |naming, now| naming.load(now));

@@ -1,30 +1,27 @@
 //! Three nodes in scripted scenarios: clients that fail over, and a link that breaks.
 
-use muster_core::cluster::{DistroMessage, MemberView, NodeId, owner};
+use crate::scripted::{Lists, Network, id, orders};
+use muster_core::cluster::{DistroMessage, NodeId, owner};
 use muster_core::naming::{Effect, Heartbeat, Naming, OriginKind};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 const IP: &str = "10.0.0.5";
-const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const IDS: [NodeId; 3] = [id(0), id(1), id(2)];
 
 /// Port and weight of each healthy instance. The weight tells registrations apart.
 type List = Vec<(u16, u8)>;
+/// Every list that a node has published.
+type History = Vec<List>;
+type Trio = Network<3, History>;
 
-struct Trio {
-    now: Millis,
-    /// The lead of the first node's clock.
-    skew: Millis,
-    nodes: [Naming; 3],
-    /// Every list that each node has published.
-    lists: [Vec<List>; 3],
-    /// Broken links, as sender and receiver.
-    broken: BTreeSet<(usize, usize)>,
-    inquiries: usize,
-}
-
-fn orders() -> ServiceKey {
-    ServiceKey::new("", "", "orders")
+impl Lists for History {
+    fn record(&mut self, effect: Effect) {
+        if let Effect::Publish(snapshot) = effect {
+            let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
+            self.push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
+        }
+    }
 }
 
 fn connection(host: &str, number: u8) -> ClientId {
@@ -33,58 +30,27 @@ fn connection(host: &str, number: u8) -> ClientId {
 
 impl Trio {
     fn new() -> Self {
-        let mut trio = Self {
-            now: Millis(1_700_000_000_000),
-            skew: Millis(0),
-            nodes: Default::default(),
-            lists: Default::default(),
-            broken: BTreeSet::new(),
-            inquiries: 0,
-        };
-        (0..3).for_each(|node| trio.nodes[node].join(IDS[node]));
+        let mut trio = Self::joined();
         trio.update_views();
-        (0..3).for_each(|node| trio.step(node, Naming::load));
+        (0..3).for_each(|node| trio.run(node, Naming::load));
         trio.advance(40);
         trio
     }
 
     /// Runs `work` on one node and delivers all resulting messages.
-    fn step(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis)) {
-        let mut wire = VecDeque::new();
-        self.run(node, &mut wire, work);
-        while let Some((from, to, message)) = wire.pop_front() {
-            self.inquiries += usize::from(matches!(message, DistroMessage::Renew { inquiry: Some(_), .. }));
-            if !self.broken.contains(&(from, to)) {
-                self.run(to, &mut wire, |naming, now| naming.receive(now, IDS[from], message));
-            }
-        }
+    fn run(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis)) {
+        self.step(node, work);
+        self.settle();
     }
 
-    fn run(
-        &mut self,
-        node: usize,
-        wire: &mut VecDeque<(usize, usize, DistroMessage)>,
-        work: impl FnOnce(&mut Naming, Millis),
-    ) {
-        let now = if node == 0 { self.now + self.skew } else { self.now };
-        work(&mut self.nodes[node], now);
-        for effect in self.nodes[node].take_effects(now) {
-            match effect {
-                Effect::Publish(snapshot) => {
-                    let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
-                    self.lists[node]
-                        .push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
-                }
-                Effect::Send { to, message } => wire.push_back((node, to.0 as usize - 1, *message)),
-                _ => {}
-            }
-        }
+    fn settle(&mut self) {
+        while self.deliver_next(|_, _| false) {}
     }
 
     fn advance(&mut self, seconds: u64) {
         for _ in 0..seconds * 10 {
             self.now = self.now + Millis(100);
-            (0..3).for_each(|node| self.step(node, Naming::tick));
+            (0..3).for_each(|node| self.run(node, Naming::tick));
         }
     }
 
@@ -99,47 +65,43 @@ impl Trio {
     }
 
     fn update_views(&mut self) {
+        let broken = self.broken.clone();
         for node in 0..3 {
-            let others = (0..3).filter(|other| *other != node);
-            let view = MemberView {
-                suspected: Default::default(),
-                others: others.map(|other| (IDS[other], !self.broken.contains(&(node, other)))).collect(),
-            };
-            self.step(node, |naming, now| naming.set_view(now, view));
+            self.set_view(node, |other| !broken.contains(&(node, other)));
+            self.settle();
         }
     }
 
     fn announce_shutdown_of_first(&mut self) {
-        self.step(0, |naming, _| naming.begin_shutdown());
-        (1..3).for_each(|node| self.step(node, |naming, now| naming.handle_member_shutdown(now, IDS[0])));
+        self.run(0, |naming, _| naming.begin_shutdown());
+        (1..3).for_each(|node| self.run(node, |naming, now| naming.handle_member_shutdown(now, IDS[0])));
     }
 
     fn drain_first(&mut self) {
-        self.step(0, |naming, now| naming.retain_connection(now, &connection("a", 1)));
+        self.run(0, |naming, now| naming.retain_connection(now, &connection("a", 1)));
     }
 
     fn restart_first(&mut self) {
-        self.nodes[0] = Naming::default();
-        self.nodes[0].join(IDS[0]);
+        self.replace(0);
         self.broken.clear();
         self.update_views();
-        self.step(0, Naming::load);
+        self.run(0, Naming::load);
     }
 
     fn register(&mut self, node: usize, client: &ClientId, list: &[(u16, u8)]) {
         let instance =
             |(port, weight): &(u16, u8)| Instance { weight: (*weight).into(), ..Instance::new(IP, *port) };
         let instances = list.iter().map(instance).collect();
-        self.step(node, |naming, now| naming.batch_register(now, client, &orders(), instances).unwrap());
+        self.run(node, |naming, now| naming.batch_register(now, client, &orders(), instances).unwrap());
     }
 
     fn deregister(&mut self, node: usize, client: &ClientId, port: u16) {
-        self.step(node, |naming, now| naming.deregister_at(now, client, &orders(), Some((IP, port))));
+        self.run(node, |naming, now| naming.deregister_at(now, client, &orders(), Some((IP, port))));
     }
 
     fn beat(&mut self, node: usize, port: u16) {
         let beat = Heartbeat { ip: IP.into(), port, instance: None };
-        self.step(node, |naming, now| assert!(naming.beat(now, &orders(), beat).unwrap().known));
+        self.run(node, |naming, now| assert!(naming.beat(now, &orders(), beat).unwrap().known));
     }
 
     #[track_caller]
@@ -180,7 +142,7 @@ const OUTAGES: [(Outage, u64); 5] = [
 
 fn after_outage(outage: Outage, list: &[(u16, u8)]) -> Trio {
     let mut trio = Trio::new();
-    trio.skew = Millis::from_secs(1);
+    trio.skew[0] = Millis::from_secs(1);
     trio.register(0, &connection("a", 1), list);
     outage(&mut trio);
     trio.assert_lists(1..3, list);
@@ -194,7 +156,7 @@ fn a_registration_after_a_failover_replaces_the_retained_instance() {
         trio.register(1, &connection("b", 2), &[(80, 2)]);
         trio.assert_lists(1..3, &[(80, 2)]);
         trio.advance(11);
-        trio.step(1, |naming, now| naming.disconnect(now, &connection("b", 2)));
+        trio.run(1, |naming, now| naming.disconnect(now, &connection("b", 2)));
         trio.assert_lists(1..3, &[]);
     }
 }
@@ -204,7 +166,7 @@ fn a_member_that_knows_of_an_outage_shows_the_time_left() {
     for (outage, node, seconds) in [(0, 0, 45), (2, 0, 45), (3, 1, 45), (4, 1, 180)] {
         let mut trio = after_outage(OUTAGES[outage].0, &[(80, 1)]);
         trio.advance(10);
-        trio.step(node, |naming, now| {
+        trio.run(node, |naming, now| {
             let origin = naming.origins(now, &orders()).of(&Instance::new(IP, 80));
             assert_eq!(
                 (origin.kind, origin.remaining_millis),
@@ -221,7 +183,7 @@ fn a_second_reconnect_keeps_the_retained_instance() {
         trio.assert_unchanged(&[(80, 1)], |trio| {
             trio.register(1, &connection("a", 2), &[(80, 1)]);
             trio.advance(9);
-            trio.step(1, |naming, now| naming.disconnect(now, &connection("a", 2)));
+            trio.run(1, |naming, now| naming.disconnect(now, &connection("a", 2)));
             trio.advance(20);
         });
     }
@@ -249,12 +211,12 @@ fn a_lagging_member_gets_new_registrations_before_the_removal_of_their_copies() 
                 }
             }
         };
-        trio.step(0, register_all(connection("a", 1)));
+        trio.run(0, register_all(connection("a", 1)));
         trio.isolate_first();
         trio.update_views();
         trio.assert_unchanged(&[(80, 1)], |trio| {
             trio.broken.insert((1, 2));
-            trio.step(1, register_all(connection("a", 2)));
+            trio.run(1, register_all(connection("a", 2)));
             trio.advance(11);
             trio.broken.remove(&(1, 2));
             trio.advance(12);
@@ -315,7 +277,7 @@ fn a_second_live_connection_keeps_its_registration() {
 #[test]
 fn the_timeout_of_an_older_registration_does_not_make_it_the_newest() {
     let mut trio = Trio::new();
-    trio.skew = Millis::from_secs(20);
+    trio.skew[0] = Millis::from_secs(20);
     trio.register(0, &ClientId::address(IP, 80, true), &[(80, 1)]);
     trio.register(1, &connection("a", 1), &[(80, 2)]);
     trio.assert_unchanged(&[(80, 2)], |trio| {
@@ -439,11 +401,11 @@ fn amendment_is_neither_a_heartbeat_nor_a_timeout() {
         let mut trio = Trio::new();
         let owner = owner::owner(&IDS.into(), &format!("{IP}:80")).unwrap().0 as usize - 1;
         let other = (owner + 1) % 3;
-        let mut wire = VecDeque::new();
-        trio.run(other, &mut wire, |naming, now| {
+        trio.step(other, |naming, now| {
             let instance = Instance { healthy, ..Instance::new(IP, 80) };
             naming.register(now, &ClientId::address(IP, 80, true), &orders(), instance).unwrap();
         });
+        let mut wire = std::mem::take(&mut trio.wire);
         let Some((.., DistroMessage::Sync { seq, mut records })) = wire.pop_front() else {
             panic!("no sync")
         };
@@ -451,7 +413,7 @@ fn amendment_is_neither_a_heartbeat_nor_a_timeout() {
         for _ in 0..2 {
             for node in 0..3 {
                 let message = DistroMessage::Sync { seq, records: records.clone() };
-                trio.step(node, |naming, now| naming.receive(now, IDS[(node + 1) % 3], message));
+                trio.run(node, |naming, now| naming.receive(now, IDS[(node + 1) % 3], message));
             }
             trio.advance(10);
             records[0].version = records[0].version.amended(IDS[owner], trio.now);
