@@ -25,6 +25,15 @@ fn is_passing(instance: &Instance) -> bool {
     instance.healthy && instance.check_state() == Some(Passing)
 }
 
+/// Returns the revision of the binding that a newcomer's record names. Each change of the fleet's binding has
+/// another probe, so this is a number of changes.
+fn newcomer_revision(instance: &Instance) -> Option<usize> {
+    // Only the replicated form of the record shows it, as `BINDING.REVISION`.
+    let record = serde_json::to_value(&instance.check).unwrap();
+    let (_, revision) = record["newcomer"]["revision"].as_str()?.split_once('.')?;
+    revision.parse().ok()
+}
+
 impl World {
     pub(super) fn origins_at(&self, node: usize) -> Origins {
         self.nodes[node].as_ref().unwrap().naming.origins(self.time(node), &shop())
@@ -130,10 +139,6 @@ impl World {
     }
 
     fn assert_newcomers_held_back(&self, node: usize) {
-        // Distro may bring a failed probe of a changed binding before Raft brings that binding.
-        if self.bindings_at(node) < self.fleet.bindings.len() {
-            return;
-        }
         let Some(list) = self.fleet_list(node) else { return };
         let origins = self.origins_at(node);
         if !list.instances.iter().any(|one| is_passing(one) && one.enabled && !origins.is_departing(one)) {
@@ -143,9 +148,11 @@ impl World {
         for instance in list.instances.iter().filter(|one| called.contains(&one.port)) {
             let process = self.fleet.process(instance);
             let is_newcomer = process.newcomer_under == Some(self.bindings_at(node));
+            // Distro may bring a failed probe of a changed binding before Raft brings that binding.
+            let is_ahead = || newcomer_revision(instance) > Some(self.bindings_at(node));
             assert_invariant(
                 Invariant::NewcomerIsHeldBack,
-                !is_newcomer || self.fleet.has_passed(process),
+                !is_newcomer || self.fleet.has_passed(process) || is_ahead(),
                 || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now),
             );
         }
