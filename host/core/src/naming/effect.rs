@@ -6,7 +6,7 @@ use crate::cluster::{DistroMessage, NodeId};
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
-use crate::naming::snapshot::ServiceSnapshot;
+use crate::naming::lists::snapshot::ServiceSnapshot;
 use crate::persist::{Command, Labels};
 use crate::plugin::{PluginKind, Target};
 use crate::rollout::DesiredPlugin;

@@ -3,82 +3,58 @@
 //! [`Naming`] is a state machine without I/O. Every public method is one step. The caller then executes
 //! [`Naming::take_effects`] before it responds, so a client reads its own write.
 
-mod admission;
-mod calls;
-mod causes;
-mod census;
 mod check_records;
 mod checks;
-mod client_map;
+mod clients;
 mod committed;
-mod comparison;
 mod counters;
 mod distro;
-mod draft;
-mod drain;
 mod effect;
-mod expire;
-mod fact_mask;
 mod fitness;
 mod health;
-mod heartbeat;
-mod hold;
-mod inheritance;
-mod instances;
-mod last_known;
+mod last_contact;
+mod lists;
 mod options;
 mod overrides;
-mod param_limits;
-mod published;
-mod push;
-mod query;
-mod quota;
-mod registration;
-mod registrations;
 mod registry;
+mod reports;
 mod retention;
 mod ring;
-mod seeds;
-mod service_set;
 mod services;
-mod snapshot;
-mod subscriptions;
-mod summary;
 #[cfg(test)]
 mod tests;
-mod view;
 
-pub use calls::Replacements;
-pub use causes::{CauseKind, InstanceCause};
-pub use census::{ClientUsage, SubscribedApplications};
 pub use checks::{
     BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
     MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
 };
-pub use comparison::{BindingCoverage, CoveredInstance};
+pub use clients::heartbeat::{Heartbeat, HeartbeatReply};
+pub use clients::param_limits::ParamLimits;
+pub use clients::registration::RegisterError;
 pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
-pub use drain::UnfitReplacements;
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
-pub use heartbeat::{Heartbeat, HeartbeatReply};
-pub use instances::{InstanceDiff, InstanceList, Iter};
-pub use options::{NamingOptions, RESTART_HOLD};
-pub use overrides::{OverriddenInstance, OverrideField};
-pub use param_limits::ParamLimits;
-pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
-pub use query::{
+pub use lists::calls::Replacements;
+pub use lists::instances::{InstanceDiff, InstanceList, Iter};
+pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
+pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
 };
-pub use quota::{QuotaExceeded, Quotas};
-pub use registration::RegisterError;
-pub use registrations::{RegisteredService, Registrations};
+pub use lists::snapshot::{CheckNotes, ServiceSnapshot};
+pub use options::{NamingOptions, RESTART_HOLD};
+pub use overrides::{OverriddenInstance, OverrideField};
+pub use registry::quota::{QuotaExceeded, Quotas};
+pub use reports::causes::{CauseKind, InstanceCause};
+pub use reports::census::{ClientUsage, SubscribedApplications};
+pub use reports::comparison::{BindingCoverage, CoveredInstance};
+pub use reports::drain::UnfitReplacements;
+pub use reports::registrations::{RegisteredService, Registrations};
+pub use reports::summary::{HealthSummary, ServiceStatus};
+pub use reports::view::{HealthExplanation, PublisherView};
+pub use retention::seeds::{SeedError, SeedLifetime, Seeded};
 pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
-pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
-pub use snapshot::{CheckNotes, ServiceSnapshot};
-pub use summary::{HealthSummary, ServiceStatus};
-pub use view::{HealthExplanation, PublisherView};
 
 use crate::cluster::fitness::Fitness;
 use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
@@ -88,7 +64,7 @@ use crate::time::Millis;
 use crate::wheel::TimerWheel;
 use checks::HealthChecks;
 use distro::Distro;
-use push::PushScheduler;
+use lists::push::PushScheduler;
 use registry::Registry;
 use retention::Retention;
 use ring::Ring;

@@ -9,7 +9,7 @@ use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
 use crate::ids::ServiceKey;
 use crate::instance::Metadata;
 use crate::naming::TargetId;
-use crate::naming::fact_mask::FactMask;
+use crate::naming::lists::fact_mask::FactMask;
 use crate::naming::registry::Registry;
 use crate::plugin::Outcome;
 use crate::roles;

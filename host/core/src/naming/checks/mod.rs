@@ -48,10 +48,10 @@ pub use probe::{ProbeReport, ProbeState};
 pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
-use super::fact_mask::FactMasks;
+use super::lists::fact_mask::FactMasks;
+use super::lists::snapshot::CheckNotes;
 use super::registry::Registry;
 use super::ring::Ring;
-use super::snapshot::CheckNotes;
 use super::{Effect, NamingCounters, TargetId};
 use crate::check_state::CheckUpdate;
 use crate::health::CheckRules;

@@ -7,7 +7,7 @@ use crate::facts::PRIMARY;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{KEY_WARNING, Metadata, Overlay};
 use crate::naming::TargetId;
-use crate::naming::fact_mask::FactMask;
+use crate::naming::lists::fact_mask::FactMask;
 use crate::naming::registry::{Registry, ServiceView};
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;

@@ -1,5 +1,5 @@
 //! A member whose initial load brought no complete data borrows the [last-known
-//! instances](crate::naming::last_known) of the members that saved theirs later than it did.
+//! instances](crate::naming::retention::last_known) of the members that saved theirs later than it did.
 //!
 //! It asks only after it has restored its own, and waits for a member that has not yet.
 //! Members that start together therefore never wait for each other in a circle.

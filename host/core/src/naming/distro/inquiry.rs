@@ -8,7 +8,7 @@ use crate::cluster::message::{LivenessInquiry, MAX_KEYS};
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
 use crate::ids::ClientId;
 use crate::naming::Naming;
-use crate::naming::registry::ContactSource;
+use crate::naming::last_contact::ContactSource;
 use crate::time::Millis;
 
 impl Naming {

@@ -5,8 +5,9 @@ use crate::cluster::{NodeId, PublicationKey, PublicationRecord, PublicationState
 use crate::ids::ClientId;
 use crate::instance::Instance;
 use crate::naming::Naming;
-use crate::naming::published::have_same_values;
-use crate::naming::registry::{ContactSource, LastContact, Publication};
+use crate::naming::last_contact::{ContactSource, LastContact};
+use crate::naming::registry::Publication;
+use crate::naming::registry::published::have_same_values;
 use crate::time::Millis;
 use std::sync::Arc;
 

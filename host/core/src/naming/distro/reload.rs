@@ -14,7 +14,7 @@ use crate::cluster::message::LoadPage;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
 use crate::ids::ClientId;
 use crate::naming::Naming;
-use crate::naming::registry::{ContactSource, LastContact};
+use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

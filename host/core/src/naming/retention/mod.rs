@@ -1,16 +1,20 @@
 //! Decides how long an instance stays listed without a live client. `host/README.md` has the state diagram.
 //!
 //! Such an instance is *retained* while its client may return, or *copied* from another registry. It is
-//! stored as the publication of an ended connection, in the [saved lists](super::last_known), or as a
-//! [seed](super::seeds).
+//! stored as the publication of an ended connection, in the [saved lists](last_known), or as a
+//! [seed](seeds).
 //!
 //! - [`origin`] says which it is, and until when.
 //! - [`replacement`] ends it when a client registers or deregisters its address.
 //! - [`returns`] extends the time of retained instances, and [`source`] that of copied ones.
 
+pub(super) mod hold;
+pub(super) mod inheritance;
+pub(super) mod last_known;
 mod origin;
 mod replacement;
 mod returns;
+pub(super) mod seeds;
 mod source;
 
 pub use origin::{InstanceOrigin, OriginKind, Origins};
@@ -18,7 +22,7 @@ pub(super) use replacement::{MAX_REMOVALS_PER_ROUND, Suspicion};
 pub use source::{SOURCE_GRACE, SourceSilence};
 
 use super::Naming;
-use super::registry::{ContactSource, LastContact};
+use super::last_contact::{ContactSource, LastContact};
 use crate::cluster::PublicationKey;
 use crate::ids::ClientId;
 use crate::time::Millis;

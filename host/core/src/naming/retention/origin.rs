@@ -6,7 +6,7 @@ use crate::cluster::message::SeedStanding;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::naming::Naming;
-use crate::naming::seeds::{OwnedInstanceKey, Seed, instance_key};
+use crate::naming::retention::seeds::{OwnedInstanceKey, Seed, instance_key};
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

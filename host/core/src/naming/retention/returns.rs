@@ -8,7 +8,7 @@ use crate::cluster::PublicationKey;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::naming::Naming;
-use crate::naming::registry::{ContactSource, LastContact};
+use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::time::Millis;
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
-use super::distro::WriteOrigin;
-use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
-use super::{Effect, MAX_STEP_ITEMS, Naming, Timer};
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
+use crate::naming::distro::WriteOrigin;
+use crate::naming::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
+use crate::naming::{Effect, MAX_STEP_ITEMS, Naming, Timer};
 use crate::persist::{Command, RowKey};
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
@@ -30,14 +30,14 @@ fn inquiry_points(limit: Millis) -> [Millis; 2] {
 
 impl Naming {
     /// Records activity of an HTTP client, and starts its idle timer if it is new.
-    pub(super) fn touch_client(&mut self, now: Millis, id: &ClientId) {
+    pub(in crate::naming) fn touch_client(&mut self, now: Millis, id: &ClientId) {
         let (client, new) = self.registry.client(now, id);
         client.touch(now);
         self.arm_idle_if_new(now, id, new);
     }
 
     /// Creates the client with its idle timer, if it is new.
-    pub(super) fn arm_idle(&mut self, now: Millis, id: &ClientId) {
+    pub(in crate::naming) fn arm_idle(&mut self, now: Millis, id: &ClientId) {
         let (_, new) = self.registry.client(now, id);
         self.arm_idle_if_new(now, id, new);
     }
@@ -50,7 +50,7 @@ impl Naming {
 
     /// Sets the client's idle timer. This invalidates the previous one, so that a client that reconnects does
     /// not accumulate timers.
-    pub(super) fn schedule_idle_check(&mut self, due: Millis, id: &ClientId) {
+    pub(in crate::naming) fn schedule_idle_check(&mut self, due: Millis, id: &ClientId) {
         if let Some(client) = self.registry.clients.get_mut(id) {
             client.idle_due = OptionalDeadline::at(due);
             self.wheel.insert(due, Timer::Idle(id.clone()));
@@ -58,14 +58,14 @@ impl Naming {
     }
 
     /// Starts a publication's heartbeat timer, or advances it if the timeouts became shorter.
-    pub(super) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+    pub(in crate::naming) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let heartbeat_state =
             self.registry.publication(client, service).and_then(|publication| publication.heartbeat_state());
         self.expect_beat_with(now, client, service, heartbeat_state);
     }
 
     /// Like [`Naming::expect_beat`], for a caller that has already looked up the publication.
-    pub(super) fn expect_beat_with(
+    pub(in crate::naming) fn expect_beat_with(
         &mut self,
         now: Millis,
         client: &ClientId,
@@ -91,7 +91,11 @@ impl Naming {
 
     /// Returns the unhealthy and removal timeouts: from the overlay, else the instance's metadata, else the
     /// defaults (N099).
-    pub(super) fn silence_limits(&self, service: &ServiceKey, instance: &Instance) -> (Millis, Millis) {
+    pub(in crate::naming) fn silence_limits(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+    ) -> (Millis, Millis) {
         let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
         let pick = |key, default| {
             let from_overlay = overlay.and_then(|o| timing(&o.metadata, key));
@@ -116,7 +120,7 @@ impl Naming {
     }
 
     /// Handles a publication's heartbeat timer. A timer that was replaced by an earlier one does nothing.
-    pub(super) fn beat_due(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+    pub(in crate::naming) fn beat_due(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(due) = publication.beat_due.time().filter(|due| *due <= now) else { return };
         publication.beat_due = OptionalDeadline::default();
@@ -193,7 +197,7 @@ impl Naming {
 
     /// Handles the idle timer of an HTTP client or a retained connection, and removes the client if it
     /// has timed out.
-    pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
+    pub(in crate::naming) fn idle_due(&mut self, now: Millis, id: &ClientId) {
         let is_due = |client: &&ClientEntry| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
             return;
@@ -215,14 +219,14 @@ impl Naming {
     }
 
     /// Removes a client that has no publications or subscriptions.
-    pub(super) fn drop_empty_client(&mut self, id: &ClientId) {
+    pub(in crate::naming) fn drop_empty_client(&mut self, id: &ClientId) {
         if self.registry.clients.get(id).is_some_and(ClientEntry::is_unused) {
             self.registry.remove_client(id);
         }
     }
 
     /// Removes empty services and orphaned metadata when due.
-    pub(super) fn housekeeping(&mut self, now: Millis) {
+    pub(in crate::naming) fn housekeeping(&mut self, now: Millis) {
         let interval = self.options.empty_service_interval;
         let first = Millis(interval.0 / FIRST_CLEAN_DIVISOR);
         if now >= *self.clean_at.get_or_insert(now + first) {
@@ -263,7 +267,7 @@ impl Naming {
     }
 
     /// Updates which of a service's overlays have no instance.
-    pub(super) fn find_orphan_overlays(&mut self, now: Millis, service: &ServiceKey) {
+    pub(in crate::naming) fn find_orphan_overlays(&mut self, now: Millis, service: &ServiceKey) {
         let Some(overlays) = self.registry.overlays.get(service) else { return };
         let snapshot = self.registry.services.get(service).and_then(|s| s.snapshot.as_ref());
         let instances = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
@@ -273,7 +277,7 @@ impl Naming {
     }
 
     /// Updates the orphan state of these overlays; the value says whether the instance exists.
-    pub(super) fn track_orphan_overlays(
+    pub(in crate::naming) fn track_orphan_overlays(
         &mut self,
         now: Millis,
         service: &ServiceKey,

@@ -1,12 +1,12 @@
 //! Finds the instances that a binding would check, so that they can be probed before it is stored.
 
-use super::Naming;
 use crate::check_binding::BindingScope;
 use crate::cluster::message::SeedStanding;
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
+use crate::naming::Naming;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// Why the committed facts of an instance are not listed as they are, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FactMask {
+pub(in crate::naming) enum FactMask {
     /// Another member checks the instance, and this node receives no writes. The facts are stale.
     CutOff,
     /// A change is not committed. The facts are stale.
@@ -23,11 +23,11 @@ pub(super) enum FactMask {
 }
 
 /// The masks of a service, by [`Instance::metadata_id`].
-pub(super) type FactMasks = BTreeMap<String, FactMask>;
+pub(in crate::naming) type FactMasks = BTreeMap<String, FactMask>;
 
 impl FactMask {
     /// Masks an instance whose overlay has been applied.
-    pub(super) fn apply(self, instance: &Instance) -> Instance {
+    pub(in crate::naming) fn apply(self, instance: &Instance) -> Instance {
         let is_hidden = |key: &str, value: &str| match self {
             Self::CutOff | Self::Outdated => false,
             Self::Demoted | Self::Rejected => (key, value) == (KEY_ROLE, PRIMARY),
@@ -44,7 +44,7 @@ impl FactMask {
 }
 
 /// Returns `instances` with their masks applied.
-pub(super) fn with_masks(masks: Option<&FactMasks>, instances: &InstanceList) -> InstanceList {
+pub(in crate::naming) fn with_masks(masks: Option<&FactMasks>, instances: &InstanceList) -> InstanceList {
     let mut masked = instances.clone();
     for (id, mask) in masks.into_iter().flatten() {
         if let Some(instance) = instances.get_by_id(id) {

@@ -1,9 +1,9 @@
 //! Heartbeats of ephemeral HTTP instances.
 
-use super::distro::WriteOrigin;
-use super::{Naming, RegisterError};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::naming::distro::WriteOrigin;
+use crate::naming::{Naming, RegisterError};
 use crate::time::Millis;
 
 /// A heartbeat of an ephemeral HTTP instance.

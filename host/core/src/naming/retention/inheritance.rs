@@ -4,10 +4,10 @@
 //! registration is therefore an operator's, provided that both come from the same deployment, and that the
 //! provider has not chosen the value itself.
 
-use super::overrides::operator_part;
-use super::{Effect, Naming};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
+use crate::naming::overrides::operator_part;
+use crate::naming::{Effect, Naming};
 use crate::persist::Command;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl Naming {
     ///
     /// Every member applies them at once, so that a drained instance is never listed without them.
     /// The member that received the registration, for which `is_direct` holds, commits them.
-    pub(super) fn inherit_overrides(
+    pub(in crate::naming) fn inherit_overrides(
         &mut self,
         service: &ServiceKey,
         instances: &[Arc<Instance>],
@@ -94,7 +94,7 @@ impl Naming {
     }
 
     /// Proposes the inherited overrides that are still not committed: a proposal may fail, or its member.
-    pub(super) fn propose_inherited(&mut self) {
+    pub(in crate::naming) fn propose_inherited(&mut self) {
         for (service, id) in &self.inherited {
             let overlay = self.registry.overlays.get(service).and_then(|all| all.get(id));
             self.effects.extend(overlay.map(|overlay| proposal(service, id, overlay)));

@@ -1,7 +1,7 @@
-//! Last-known instances from before a restart, [retained](super::retention) until their
+//! Last-known instances from before a restart, [retained](super) until their
 //! providers register again.
 //!
-//! They are listed for the [restart hold](super::NamingOptions::restart_hold). No client owns them,
+//! They are listed for the [restart hold](crate::naming::NamingOptions::restart_hold). No client owns them,
 //! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
 //! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
 //! subscribers are notified.
@@ -14,10 +14,10 @@
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
 use super::seeds::{Listing, OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
-use super::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
+use crate::naming::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, HashSet};
@@ -40,11 +40,11 @@ struct SavedLists {
 
 /// Last-known instances by service.
 #[derive(Debug, Default)]
-pub(super) struct LastKnownInstances {
+pub(in crate::naming) struct LastKnownInstances {
     /// Those that this node saved. Empty after the restart hold.
     own: SavedLists,
     /// Whether `own` has been read, or is not needed.
-    pub(super) is_restored: bool,
+    pub(in crate::naming) is_restored: bool,
     /// Those that other members saved, and that are not in `own`.
     borrowed: SavedLists,
     /// When the first of those members stops listing them.
@@ -55,7 +55,7 @@ pub(super) struct LastKnownInstances {
     removed: HashSet<(ServiceKey, ArcStr, u16)>,
     /// Another member has sent all data up to this time.
     superseded_until: Millis,
-    pub(super) seeds: Seeds,
+    pub(in crate::naming) seeds: Seeds,
 }
 
 impl LastKnownInstances {
@@ -69,13 +69,13 @@ impl LastKnownInstances {
             .map(|(lists, end)| if self.is_superseded(lists) { JOB_IN_PROGRESS } else { end })
     }
 
-    pub(super) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {
+    pub(in crate::naming) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {
         let all = self.saved().into_iter().zip(self.ends(hold_end));
         all.filter(|(lists, _)| !lists.services.is_empty()).map(|(_, end)| end).min()
     }
 
     /// Returns the time that the lists of another member must be newer than to add anything.
-    pub(super) fn known_until(&self) -> Millis {
+    pub(in crate::naming) fn known_until(&self) -> Millis {
         let borrowed = if self.borrowed.services.is_empty() { Millis(0) } else { self.borrowed_all_at };
         self.own.saved_at.max(self.superseded_until).max(borrowed)
     }
@@ -84,19 +84,19 @@ impl LastKnownInstances {
         [&self.own, &self.borrowed]
     }
 
-    pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
+    pub(in crate::naming) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.saved().iter().any(|lists| lists.services.contains_key(service))
             || self.seeds.contains_service(service)
     }
 
     /// Returns whether `instance` was saved by this or another member, and has not registered again.
-    pub(super) fn is_saved(&self, service: &ServiceKey, instance: &Instance) -> bool {
+    pub(in crate::naming) fn is_saved(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let mut lists = self.saved().into_iter().filter_map(|lists| lists.services.get(service));
         lists.any(|all| all.contains_key(&instance_key(instance)))
     }
 
     /// Returns the saved instances of `service`, each with the time at which it is discarded.
-    pub(super) fn saved_until(
+    pub(in crate::naming) fn saved_until(
         &self,
         service: &ServiceKey,
         hold_end: Millis,
@@ -108,22 +108,22 @@ impl LastKnownInstances {
 
     /// Keeps the borrowed instances at least `until` then, as their members do when they see the
     /// same client return.
-    pub(super) fn keep_borrowed(&mut self, until: Millis) {
+    pub(in crate::naming) fn keep_borrowed(&mut self, until: Millis) {
         self.borrowed_until = self.borrowed_until.max(until);
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(in crate::naming) fn count(&self) -> usize {
         let services = self.saved().into_iter().flat_map(|lists| lists.services.values());
         services.map(BTreeMap::len).sum::<usize>() + self.seeds.count()
     }
 
-    pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+    pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         let saved = self.saved().map(|lists| lists.services.get(service));
         self.seeds.instances(service).chain(saved.into_iter().flatten().flat_map(BTreeMap::values))
     }
 
     /// Removes and returns the instances and seeds that a registration replaces.
-    pub(super) fn remove_registered(
+    pub(in crate::naming) fn remove_registered(
         &mut self,
         now: Millis,
         client: &ClientId,
@@ -163,7 +163,7 @@ impl LastKnownInstances {
         taken
     }
 
-    pub(super) fn drop_service(&mut self, service: &ServiceKey) {
+    pub(in crate::naming) fn drop_service(&mut self, service: &ServiceKey) {
         self.own.services.remove(service);
         self.borrowed.services.remove(service);
         self.seeds.remove(service);
@@ -267,7 +267,7 @@ impl Naming {
     }
 
     /// Records that another member has sent all data up to the time `until`.
-    pub(super) fn supersede_last_known(&mut self, now: Millis, until: Millis) {
+    pub(in crate::naming) fn supersede_last_known(&mut self, now: Millis, until: Millis) {
         let known = &mut self.registry.last_known.superseded_until;
         *known = until.max(*known);
         self.discard_last_known(now);
@@ -325,7 +325,7 @@ impl Naming {
     }
 
     /// Returns whether this member lists instances that it saved, or may still restore some.
-    pub(super) fn offers_last_known(&self, now: Millis) -> bool {
+    pub(in crate::naming) fn offers_last_known(&self, now: Millis) -> bool {
         let last_known = &self.registry.last_known;
         if last_known.is_restored {
             self.needs_last_known(now) && !last_known.own.services.is_empty()
@@ -335,7 +335,7 @@ impl Naming {
     }
 
     /// Returns the page that another member has requested.
-    pub(super) fn last_known_page(&self, now: Millis, request: LastKnownRequest) -> LastKnownPage {
+    pub(in crate::naming) fn last_known_page(&self, now: Millis, request: LastKnownRequest) -> LastKnownPage {
         let LastKnownInstances { own, is_restored, .. } = &self.registry.last_known;
         let age = now.since(own.saved_at);
         let is_offered = self.offers_last_known(now);
@@ -351,7 +351,7 @@ impl Naming {
     }
 
     /// Lists the instances that another member has sent.
-    pub(super) fn add_borrowed(&mut self, now: Millis, page: LastKnownPage) {
+    pub(in crate::naming) fn add_borrowed(&mut self, now: Millis, page: LastKnownPage) {
         let is_wanted = self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED;
         if !is_wanted || page.lists.is_empty() {
             return;
@@ -379,7 +379,13 @@ impl Naming {
 
     /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that
     /// has missed this.
-    pub(super) fn record_removal(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+    pub(in crate::naming) fn record_removal(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        ip: &str,
+        port: u16,
+    ) {
         if self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED {
             self.registry.last_known.removed.insert((service.clone(), ip.into(), port));
         }
@@ -387,7 +393,13 @@ impl Naming {
 
     /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
     /// being held.
-    pub(super) fn remove_last_known(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+    pub(in crate::naming) fn remove_last_known(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        ip: &str,
+        port: u16,
+    ) {
         self.record_removal(now, service, ip, port);
         let seeds = self.registry.last_known.seeds.mark_moved(now, service, ip, port);
         if self.registry.last_known.take(service, &ip.into(), port, None).is_empty() && seeds.is_empty() {
@@ -437,7 +449,7 @@ impl Naming {
     }
 
     /// Lists the seeds that another member has for a service.
-    pub(super) fn restore_seeds(&mut self, now: Millis, records: SeededRecords) {
+    pub(in crate::naming) fn restore_seeds(&mut self, now: Millis, records: SeededRecords) {
         let service = records.service.clone();
         if records.link.is_some() {
             let listed = records.seeds.iter().filter(|seed| !seed.is_omitted);
@@ -453,7 +465,12 @@ impl Naming {
 
     /// In a two-way link, keeps the instances of a connection that has ended listed for the grace period:
     /// their provider may be moving to the other registry.
-    pub(super) fn keep_departed(&mut self, now: Millis, service: &ServiceKey, instances: &[Arc<Instance>]) {
+    pub(in crate::naming) fn keep_departed(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+    ) {
         if !self.registry.last_known.seeds.is_linked(service) {
             return;
         }
@@ -471,7 +488,7 @@ impl Naming {
     }
 
     /// Hides the seed of an HTTP client that deregistered on another member.
-    pub(super) fn withdraw_seed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+    pub(in crate::naming) fn withdraw_seed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         if !matches!(client, ClientId::Address { ephemeral: true, .. }) {
             return;
         }
@@ -485,7 +502,7 @@ impl Naming {
 
     /// A seeded service exists like any other, and its list is pushed even if it becomes empty during
     /// the restart hold.
-    pub(super) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
+    pub(in crate::naming) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(now, service);
@@ -494,7 +511,7 @@ impl Naming {
     /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has
     /// replaced them, they are reported as lost. The kind of their clients is not stored, so the cause is
     /// that they were not heard from.
-    pub(super) fn discard_last_known(&mut self, now: Millis) {
+    pub(in crate::naming) fn discard_last_known(&mut self, now: Millis) {
         if !self.awaits_providers(now) {
             self.registry.last_known.removed = HashSet::new();
         }

@@ -28,7 +28,7 @@ pub struct ServiceSnapshot {
 
 /// The instances that are not shown with their actual health; see [`super::calls`].
 #[derive(Clone, Debug)]
-pub(super) struct Substitutes {
+pub(in crate::naming) struct Substitutes {
     /// Healthy copies of the failing instances that have no replacement.
     pub spared: InstanceList,
     /// Unhealthy copies of the newcomers that a query for all service clusters leaves out.
@@ -41,10 +41,10 @@ pub(super) struct Substitutes {
 #[derive(Clone, Debug, Default)]
 pub struct CheckNotes {
     /// A cache, which follows from the instances.
-    pub(super) substitutes: OnceLock<Option<Box<Substitutes>>>,
+    pub(in crate::naming) substitutes: OnceLock<Option<Box<Substitutes>>>,
     /// Whether a check leaves out instances because they are registered in a batch, without having
     /// been told to.
-    pub(super) skips_batches: bool,
+    pub(in crate::naming) skips_batches: bool,
 }
 
 impl PartialEq for CheckNotes {

@@ -123,7 +123,7 @@ impl TreeNode {
 
 impl InstanceList {
     /// Keeps the first instance of each key. The second list holds the keys that had duplicates.
-    pub(super) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
+    pub(in crate::naming) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
         all.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         let groups = all.chunk_by(|a, b| a.sort_key() == b.sort_key());
         let nth = |at: usize| groups.clone().filter_map(|group| group.get(at)).cloned().collect();
@@ -177,12 +177,12 @@ impl InstanceList {
         }
     }
 
-    pub(super) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
+    pub(in crate::naming) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
         self.root.get(key)
     }
 
     /// Returns the instance with this [`Instance::metadata_id`].
-    pub(super) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
+    pub(in crate::naming) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
         let (address, cluster) = id.rsplit_once(':')?;
         let (ip, port) = address.rsplit_once(':')?;
         self.get((ip, port.parse().ok()?, cluster))
@@ -194,7 +194,7 @@ impl InstanceList {
     }
 
     /// Inserts or removes the instance with this key, and returns the previous one.
-    pub(super) fn put(
+    pub(in crate::naming) fn put(
         &mut self,
         key: InstanceSortKey<'_>,
         new: Option<Arc<Instance>>,

@@ -70,7 +70,7 @@ pub struct QuotaExceeded {
 
 impl QuotaExceeded {
     /// Fails if `needed` is above `limit`.
-    pub(super) fn check(
+    pub(in crate::naming) fn check(
         needed: usize,
         limit: usize,
         subject: &'static str,
@@ -105,7 +105,7 @@ impl Quotas {
 
 /// A resource that is counted per connection and address.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum QuotaResource {
+pub(in crate::naming) enum QuotaResource {
     Instances,
     Subscriptions,
 }
@@ -115,7 +115,7 @@ pub(super) enum QuotaResource {
 ///
 /// The fields are atomic only so that they can be shared: the naming state has one writer at a time.
 #[derive(Debug, Default)]
-pub(super) struct Usage {
+pub(in crate::naming) struct Usage {
     counts: [AtomicUsize; 2],
     /// The usage of a connection's address; `None` for an address.
     address: Option<Arc<Usage>>,
@@ -124,7 +124,7 @@ pub(super) struct Usage {
 
 impl Usage {
     /// Replaces a charge of `old` by one of `new`.
-    pub(super) fn adjust(&self, resource: QuotaResource, old: usize, new: usize) {
+    pub(in crate::naming) fn adjust(&self, resource: QuotaResource, old: usize, new: usize) {
         let count = &self.counts[resource as usize];
         count.store((count.load(Relaxed) + new).saturating_sub(old), Relaxed);
         if let Some(address) = &self.address {
@@ -133,7 +133,7 @@ impl Usage {
     }
 
     /// Checks that `additional` units stay within the quotas.
-    pub(super) fn check(
+    pub(in crate::naming) fn check(
         &self,
         quotas: &Quotas,
         resource: QuotaResource,
@@ -169,21 +169,21 @@ impl Usage {
     }
 
     /// Returns true the first time, so that a client at its limit is logged once.
-    pub(super) fn should_warn(&self) -> bool {
+    pub(in crate::naming) fn should_warn(&self) -> bool {
         !self.has_warned.swap(true, Relaxed)
     }
 }
 
 /// The usage of one namespace, across all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct NamespaceUsage {
+pub(in crate::naming) struct NamespaceUsage {
     pub services: usize,
     pub persistent_instances: usize,
 }
 
 /// The usage of all addresses, connections and namespaces.
 #[derive(Debug, Default)]
-pub(super) struct UsageTable {
+pub(in crate::naming) struct UsageTable {
     addresses: HashMap<Box<str>, Arc<Usage>>,
     connections: HashMap<ArcStr, Arc<Usage>>,
     namespaces: HashMap<Box<str>, NamespaceUsage>,
@@ -193,7 +193,7 @@ impl UsageTable {
     /// Returns the usage to charge for a request of `client` from `address`.
     ///
     /// An HTTP caller chooses its client id freely, so only its address counts.
-    pub(super) fn get_or_create(&mut self, address: &str, client: &ClientId) -> Arc<Usage> {
+    pub(in crate::naming) fn get_or_create(&mut self, address: &str, client: &ClientId) -> Arc<Usage> {
         let mut address_usage = || match self.addresses.get(address) {
             Some(usage) => usage.clone(),
             None => self.addresses.entry(address.into()).or_default().clone(),
@@ -203,23 +203,23 @@ impl UsageTable {
         self.connections.entry(id.clone()).or_insert_with(new).clone()
     }
 
-    pub(super) fn namespace(&self, id: &str) -> NamespaceUsage {
+    pub(in crate::naming) fn namespace(&self, id: &str) -> NamespaceUsage {
         self.namespaces.get(id).copied().unwrap_or_default()
     }
 
-    pub(super) fn namespace_mut(&mut self, id: &str) -> &mut NamespaceUsage {
+    pub(in crate::naming) fn namespace_mut(&mut self, id: &str) -> &mut NamespaceUsage {
         self.namespaces.entry(id.into()).or_default()
     }
 
     /// Removes the entries that nothing is charged to.
-    pub(super) fn prune(&mut self) {
+    pub(in crate::naming) fn prune(&mut self) {
         self.connections.retain(|_, usage| Arc::strong_count(usage) > 1);
         self.addresses.retain(|_, usage| Arc::strong_count(usage) > 1);
         self.namespaces.retain(|_, usage| *usage != NamespaceUsage::default());
     }
 
     #[cfg(test)]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::naming) fn is_empty(&self) -> bool {
         self.addresses.is_empty() && self.connections.is_empty() && self.namespaces.is_empty()
     }
 }

@@ -3,8 +3,8 @@
 //! A single change is pushed at once. Changes within the delay after it are batched into one push. Nacos
 //! delays every change (`PushDelayTask`).
 
-use super::MAX_STEP_ITEMS;
 use crate::ids::{ClientId, ServiceKey};
+use crate::naming::MAX_STEP_ITEMS;
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
@@ -15,21 +15,21 @@ pub const PUSH_DELAY: Millis = Millis(500);
 pub const PUSH_RETRY_DELAY: Millis = Millis(1_000);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Recipients {
+pub(in crate::naming) enum Recipients {
     All,
     Only(BTreeSet<ClientId>),
 }
 
 #[derive(Debug)]
-pub(super) struct PendingPush {
+pub(in crate::naming) struct PendingPush {
     due: Millis,
     /// Time of the earliest change in this push.
-    pub(super) since: Millis,
-    pub(super) to: Recipients,
+    pub(in crate::naming) since: Millis,
+    pub(in crate::naming) to: Recipients,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct PushScheduler {
+pub(in crate::naming) struct PushScheduler {
     pending: HashMap<ServiceKey, PendingPush>,
     /// May hold stale entries; `pending` has the actual due time.
     by_time: BTreeMap<Millis, Vec<ServiceKey>>,
@@ -41,13 +41,18 @@ pub(super) struct PushScheduler {
 
 impl PushScheduler {
     /// Schedules a push to all subscribers: at once, unless the last was less than `delay` ago.
-    pub(super) fn schedule_all(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
+    pub(in crate::naming) fn schedule_all(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
         let due = self.throttled_until.get(service).copied().unwrap_or(now).max(now).min(now + delay);
         self.merge(due, now, service, Recipients::All);
     }
 
     /// Schedules a push to all subscribers after `delay`, for a change that the next one may supersede.
-    pub(super) fn schedule_all_delayed(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
+    pub(in crate::naming) fn schedule_all_delayed(
+        &mut self,
+        now: Millis,
+        delay: Millis,
+        service: &ServiceKey,
+    ) {
         self.merge(now + delay, now, service, Recipients::All);
         let Some(push) = self.pending.get_mut(service) else { return };
         // Also postpone a push that is already pending.
@@ -57,7 +62,7 @@ impl PushScheduler {
         }
     }
 
-    pub(super) fn schedule_one(
+    pub(in crate::naming) fn schedule_one(
         &mut self,
         now: Millis,
         delay: Millis,
@@ -86,17 +91,21 @@ impl PushScheduler {
     }
 
     /// Returns the number of services whose push is not due yet.
-    pub(super) fn pending(&self) -> usize {
+    pub(in crate::naming) fn pending(&self) -> usize {
         self.pending.len()
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Millis> {
+    pub(in crate::naming) fn next_deadline(&self) -> Option<Millis> {
         self.by_time.keys().next().copied()
     }
 
     /// Removes the pushes that are due, as many as one step handles, and throttles their
     /// services for `delay`.
-    pub(super) fn take_due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, PendingPush)> {
+    pub(in crate::naming) fn take_due(
+        &mut self,
+        now: Millis,
+        delay: Millis,
+    ) -> Vec<(ServiceKey, PendingPush)> {
         let mut due = Vec::new();
         while due.len() < MAX_STEP_ITEMS
             && let Some(mut entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now)

@@ -1,12 +1,12 @@
 //! Holds back empty lists after a start, until providers have had time to register again.
 //!
 //! A list that is empty only because no provider has registered yet would make subscribers drop all
-//! providers, so it is not pushed during [`restart_hold`](super::NamingOptions::restart_hold). A list that
-//! this node saw become empty is pushed at once. Services with last-known instances are not empty to begin
-//! with.
+//! providers, so it is not pushed during [`restart_hold`](crate::naming::NamingOptions::restart_hold). A list
+//! that this node saw become empty is pushed at once. Services with last-known instances are not empty to
+//! begin with.
 
-use super::{Naming, Subscription};
 use crate::ids::ServiceKey;
+use crate::naming::{Naming, Subscription};
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ impl Naming {
 
     /// Returns whether this member may lack providers from before a restart: it has loaded no complete data,
     /// and they have had no time to return, or could not because it has never been ready.
-    pub(super) fn awaits_providers(&self, now: Millis) -> bool {
+    pub(in crate::naming) fn awaits_providers(&self, now: Millis) -> bool {
         let was_never_ready = !self.fitness.has_caught_up && !self.fitness.is_ready();
         self.distro.is_some()
             && !self.has_loaded_complete_data()
@@ -27,7 +27,7 @@ impl Naming {
 
     /// Extends the hold of a member that has restarted in isolation, since most providers are with members
     /// that it cannot hear. Once it has a quorum, they get the usual time.
-    pub(super) fn adjust_hold(&mut self, now: Millis) {
+    pub(in crate::naming) fn adjust_hold(&mut self, now: Millis) {
         if self.fitness.has_quorum {
             self.hold_end = self.hold_end.min(now + self.options.restart_hold);
         } else if self.fitness.is_ready() && !self.fitness.has_caught_up && self.is_in_restart_hold(now) {
@@ -36,12 +36,12 @@ impl Naming {
     }
 
     /// Returns when held lists and last-known instances are released, if there are any.
-    pub(super) fn release_at(&self) -> Option<Millis> {
+    pub(in crate::naming) fn release_at(&self) -> Option<Millis> {
         let held = (!self.held.is_empty()).then_some(self.hold_end);
         held.into_iter().chain(self.registry.last_known.next_discard(self.hold_end)).min()
     }
 
-    pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
+    pub(in crate::naming) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
         self.held_empty_pushes += 1;
         tracing::debug!(%service, subscribers = to.len(), "holding back an empty list: no instance has \
             registered since startup");
@@ -50,7 +50,7 @@ impl Naming {
     }
 
     /// Drops obsolete last-known instances, and pushes the held lists after the hold.
-    pub(super) fn release(&mut self, now: Millis) {
+    pub(in crate::naming) fn release(&mut self, now: Millis) {
         self.discard_last_known(now);
         if self.is_in_restart_hold(now) || self.held.is_empty() {
             return;

@@ -1,13 +1,14 @@
 //! Read-only views of the naming state for operators.
 
-use super::draft::with_overlay;
-use super::registry::{ContactSource, Publication};
-use super::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
 use crate::cluster::NodeId;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::named_check::CheckSource;
+use crate::naming::last_contact::ContactSource;
+use crate::naming::lists::draft::with_overlay;
+use crate::naming::registry::Publication;
+use crate::naming::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -158,7 +159,11 @@ impl Naming {
     }
 
     /// Returns `instance` with its overlay and mask applied.
-    pub(super) fn as_listed(&self, service: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
+    pub(in crate::naming) fn as_listed(
+        &self,
+        service: &ServiceKey,
+        instance: &Arc<Instance>,
+    ) -> Arc<Instance> {
         let instance = with_overlay(self.registry.overlays.get(service), instance);
         match self.checks.masks(service).and_then(|masks| masks.get(&instance.metadata_id())) {
             Some(mask) => Arc::new(mask.apply(&instance)),

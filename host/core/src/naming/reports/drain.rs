@@ -1,8 +1,8 @@
 //! Says why a drained instance has no replacement.
 
-use super::calls::protocol;
-use super::retention::Origins;
 use crate::instance::Instance;
+use crate::naming::lists::calls::protocol;
+use crate::naming::retention::Origins;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -1,9 +1,9 @@
 //! The limits on the parameters of naming requests.
 
-use super::quota::Quotas;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::name_rules::NameRules;
+use crate::naming::registry::quota::Quotas;
 use crate::validate::{self, InvalidParam, MAX_METADATA_LEN};
 
 /// Limits of naming parameters.

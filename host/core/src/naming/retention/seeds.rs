@@ -1,4 +1,4 @@
-//! Seeds store the instances that are [copied](super::retention) from another registry, until their
+//! Seeds store the instances that are [copied](super) from another registry, until their
 //! providers move over.
 //!
 //! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
@@ -47,7 +47,7 @@ pub struct SeedLifetime {
 }
 
 /// The context of a refresh.
-pub(super) struct Listing<'a> {
+pub(in crate::naming) struct Listing<'a> {
     pub source: Option<ArcStr>,
     pub lifetime: SeedLifetime,
     /// The addresses that are registered here.
@@ -80,7 +80,7 @@ pub enum SeedError {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Seed {
+pub(in crate::naming) struct Seed {
     pub instance: Arc<Instance>,
     /// The name that the link gave its source.
     pub source: Option<ArcStr>,
@@ -114,7 +114,7 @@ impl Seed {
 
     /// Returns whether its provider was registered with the source, and only there, when that
     /// was last listed.
-    pub(super) fn is_at_source(&self) -> bool {
+    pub(in crate::naming) fn is_at_source(&self) -> bool {
         self.standing == SeedStanding::Remote && self.omitted.is_none()
     }
 
@@ -177,9 +177,9 @@ impl Seed {
 }
 
 /// IP address, port and service cluster.
-pub(super) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
+pub(in crate::naming) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 
-pub(super) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
+pub(in crate::naming) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
     (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
@@ -193,7 +193,7 @@ struct Link {
 }
 
 #[derive(Debug)]
-pub(super) struct SeededService {
+pub(in crate::naming) struct SeededService {
     seeds: SeedMap,
     link: Option<Link>,
     listed: usize,
@@ -203,7 +203,7 @@ pub(super) struct SeededService {
 
 /// The seeds of all services.
 #[derive(Debug, Default)]
-pub(super) struct Seeds {
+pub(in crate::naming) struct Seeds {
     services: BTreeMap<ServiceKey, SeededService>,
     expiries: BTreeSet<(Millis, ServiceKey)>,
     bytes: usize,
@@ -225,37 +225,41 @@ fn size(service: &ServiceKey, seeds: &SeedMap) -> usize {
 }
 
 impl Seeds {
-    pub(super) fn count(&self) -> usize {
+    pub(in crate::naming) fn count(&self) -> usize {
         self.services.values().map(|service| service.listed).sum()
     }
 
     /// Returns whether `service` has a listed seed.
-    pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
+    pub(in crate::naming) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.services.get(service).is_some_and(|service| service.listed > 0)
     }
 
     /// Returns whether a seed is listed for `instance`.
-    pub(super) fn lists(&self, service: &ServiceKey, instance: &Instance) -> bool {
+    pub(in crate::naming) fn lists(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let seed = self.services.get(service).and_then(|all| all.seeds.get(&instance_key(instance)));
         seed.is_some_and(Seed::is_listed)
     }
 
-    pub(super) fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
+    pub(in crate::naming) fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
         self.services.get(service).into_iter().flat_map(|service| listed(&service.seeds))
     }
 
-    pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+    pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).map(|seed| &seed.instance)
     }
 
     /// Returns the instances whose providers may be on their way to the source.
-    pub(super) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+    pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
     }
 
     /// Returns what the source has for `registered`, if its provider comes from there and did
     /// not drain itself.
-    pub(super) fn predecessor(&self, service: &ServiceKey, registered: &Instance) -> Option<&Instance> {
+    pub(in crate::naming) fn predecessor(
+        &self,
+        service: &ServiceKey,
+        registered: &Instance,
+    ) -> Option<&Instance> {
         let seed = self.services.get(service)?.seeds.get(&instance_key(registered))?;
         let window = match seed.standing {
             SeedStanding::Remote => SHUTDOWN_WINDOW,
@@ -269,12 +273,12 @@ impl Seeds {
         (!has_drained_itself).then_some(&seed.instance)
     }
 
-    pub(super) fn next_expiry(&self) -> Option<Millis> {
+    pub(in crate::naming) fn next_expiry(&self) -> Option<Millis> {
         self.expiries.first().map(|(at, _)| *at)
     }
 
     /// Makes `instances` the source's list of `service`.
-    pub(super) fn refresh(
+    pub(in crate::naming) fn refresh(
         &mut self,
         now: Millis,
         service: &ServiceKey,
@@ -316,7 +320,7 @@ impl Seeds {
     }
 
     /// Hides the seeds at `ip:port`, and returns those that were listed. A shared seed stays.
-    pub(super) fn mark_moved(
+    pub(in crate::naming) fn mark_moved(
         &mut self,
         now: Millis,
         service: &ServiceKey,
@@ -344,12 +348,17 @@ impl Seeds {
     }
 
     /// Returns whether a two-way link covers `service`.
-    pub(super) fn is_linked(&self, service: &ServiceKey) -> bool {
+    pub(in crate::naming) fn is_linked(&self, service: &ServiceKey) -> bool {
         self.services.get(service).is_some_and(|service| service.link.is_some())
     }
 
     /// Keeps an instance of a linked service listed for the grace period, after its connection has ended.
-    pub(super) fn mark_departed(&mut self, now: Millis, key: &ServiceKey, instance: Arc<Instance>) {
+    pub(in crate::naming) fn mark_departed(
+        &mut self,
+        now: Millis,
+        key: &ServiceKey,
+        instance: Arc<Instance>,
+    ) {
         let Some(service) = self.services.get_mut(key) else { return };
         let Some(link) = service.link else { return };
         let id = instance_key(&instance);
@@ -370,7 +379,7 @@ impl Seeds {
     }
 
     /// Returns the seeds of the services that follow `after`, for a member that starts.
-    pub(super) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<SeedPage> {
+    pub(in crate::naming) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<SeedPage> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.services.range::<ServiceKey, _>((start, Bound::Unbounded)).peekable();
         let mut services = Vec::new();
@@ -397,7 +406,7 @@ impl Seeds {
     }
 
     /// Takes another member's seeds of a service.
-    pub(super) fn restore(&mut self, now: Millis, records: SeededRecords) {
+    pub(in crate::naming) fn restore(&mut self, now: Millis, records: SeededRecords) {
         let SeededRecords { service, seeds: records, link } = records;
         let known = self.services.get(&service);
         let mut seeds = known.map(|known| known.seeds.clone()).unwrap_or_default();
@@ -419,7 +428,7 @@ impl Seeds {
     /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's
     /// providers are kept hidden for `retention`, as operators' values outlast a restart in either registry.
     /// What a two-way link has not omitted lasts at least until `renewed_until`.
-    pub(super) fn expire(
+    pub(in crate::naming) fn expire(
         &mut self,
         now: Millis,
         renewed_until: Millis,
@@ -446,7 +455,7 @@ impl Seeds {
         changed
     }
 
-    pub(super) fn remove(&mut self, key: &ServiceKey) -> Option<SeededService> {
+    pub(in crate::naming) fn remove(&mut self, key: &ServiceKey) -> Option<SeededService> {
         let service = self.services.remove(key)?;
         self.expiries.remove(&(service.next_expiry, key.clone()));
         self.bytes -= service.bytes;

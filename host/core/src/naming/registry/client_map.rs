@@ -6,13 +6,13 @@ use std::hash::{BuildHasher, Hash};
 
 /// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice.
 /// The margin keeps one that changes little from being resized over and over.
-pub(super) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
+pub(in crate::naming) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
     map.shrink_to(map.len() + map.len() / 8);
 }
 
 /// Values by client. Stores a single one inline: the smallest hash table has room for four.
 #[derive(Debug, Default)]
-pub(super) enum ClientMap<T> {
+pub(in crate::naming) enum ClientMap<T> {
     #[default]
     None,
     One(ClientId, T),
@@ -21,7 +21,7 @@ pub(super) enum ClientMap<T> {
 }
 
 impl<T> ClientMap<T> {
-    pub(super) fn get(&self, client: &ClientId) -> Option<&T> {
+    pub(in crate::naming) fn get(&self, client: &ClientId) -> Option<&T> {
         match self {
             Self::None => None,
             Self::One(only, value) => (only == client).then_some(value),
@@ -29,7 +29,7 @@ impl<T> ClientMap<T> {
         }
     }
 
-    pub(super) fn get_mut(&mut self, client: &ClientId) -> Option<&mut T> {
+    pub(in crate::naming) fn get_mut(&mut self, client: &ClientId) -> Option<&mut T> {
         match self {
             Self::None => None,
             Self::One(only, value) => (*only == *client).then_some(value),
@@ -38,7 +38,7 @@ impl<T> ClientMap<T> {
     }
 
     /// Adds the value of a client that has none.
-    pub(super) fn add(&mut self, client: ClientId, value: T) {
+    pub(in crate::naming) fn add(&mut self, client: ClientId, value: T) {
         *self = match std::mem::take(self) {
             Self::None => Self::One(client, value),
             Self::One(other, first) => Self::Many([(other, first), (client, value)].into()),
@@ -49,7 +49,7 @@ impl<T> ClientMap<T> {
         };
     }
 
-    pub(super) fn remove(&mut self, client: &ClientId) -> Option<T> {
+    pub(in crate::naming) fn remove(&mut self, client: &ClientId) -> Option<T> {
         let (remaining, removed) = match std::mem::take(self) {
             Self::One(only, value) if only == *client => (Self::None, Some(value)),
             Self::Many(mut many) => {
@@ -70,12 +70,12 @@ impl<T> ClientMap<T> {
         removed
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::naming) fn is_empty(&self) -> bool {
         matches!(self, Self::None)
     }
 
     /// Iterates in no order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&ClientId, &T)> {
+    pub(in crate::naming) fn iter(&self) -> impl Iterator<Item = (&ClientId, &T)> {
         let (one, many) = match self {
             Self::None => (None, None),
             Self::One(client, value) => (Some((client, value)), None),

@@ -1,12 +1,12 @@
-//! Checks requests against the [`Quotas`](super::Quotas) before they change anything.
+//! Checks requests against the [`Quotas`](crate::naming::Quotas) before they change anything.
 //!
 //! A dry run asks about a change that follows others, which are not made yet. `pending` is the number of
 //! items that those add to the same quota, less the number that they remove.
 
-use super::Naming;
-use super::quota::{QuotaExceeded, QuotaResource, Usage};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Metadata;
+use crate::naming::Naming;
+use crate::naming::registry::quota::{QuotaExceeded, QuotaResource, Usage};
 use crate::persist::RowKey;
 use crate::validate::metadata_length;
 use std::sync::Arc;
@@ -123,7 +123,7 @@ impl Naming {
     }
 
     /// Checks that the namespace quotas allow another persistent instance in `service`.
-    pub(super) fn check_persistent_quota(
+    pub(in crate::naming) fn check_persistent_quota(
         &self,
         service: &ServiceKey,
         pending: isize,
@@ -139,7 +139,7 @@ impl Naming {
 
     /// Checks that `client` at `address` may add `additional` units of `resource`. Returns the usage to
     /// charge, or `None` if there is no address or nothing is added.
-    pub(super) fn check_client_quota(
+    pub(in crate::naming) fn check_client_quota(
         &mut self,
         address: Option<&str>,
         client: &ClientId,

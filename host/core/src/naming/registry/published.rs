@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// Stores the usual single instance inline. A small-vector type would take 8 more bytes per client.
 #[derive(Clone, Debug)]
-pub(super) enum PublishedInstances {
+pub(in crate::naming) enum PublishedInstances {
     One([Arc<Instance>; 1]),
     Several(Box<[Arc<Instance>]>),
 }
@@ -38,6 +38,6 @@ impl DerefMut for PublishedInstances {
 }
 
 /// Returns whether two lists differ at most in their check records.
-pub(super) fn have_same_values(left: &[Arc<Instance>], right: &[Arc<Instance>]) -> bool {
+pub(in crate::naming) fn have_same_values(left: &[Arc<Instance>], right: &[Arc<Instance>]) -> bool {
     left.len() == right.len() && left.iter().zip(right).all(|(left, right)| left.has_same_values(right))
 }

@@ -4,7 +4,7 @@ use crate::ids::{ServiceKey, ServiceKeySet};
 
 /// Stores the usual single service inline, which saves a tenth of an instance's memory.
 #[derive(Debug, Default)]
-pub(super) enum ServiceSet {
+pub(in crate::naming) enum ServiceSet {
     #[default]
     None,
     One(ServiceKey),
@@ -13,7 +13,7 @@ pub(super) enum ServiceSet {
 }
 
 impl ServiceSet {
-    pub(super) fn insert(&mut self, key: &ServiceKey) {
+    pub(in crate::naming) fn insert(&mut self, key: &ServiceKey) {
         *self = match std::mem::take(self) {
             Self::None => Self::One(key.clone()),
             Self::One(one) if one == *key => Self::One(one),
@@ -25,7 +25,7 @@ impl ServiceSet {
         };
     }
 
-    pub(super) fn remove(&mut self, key: &ServiceKey) {
+    pub(in crate::naming) fn remove(&mut self, key: &ServiceKey) {
         let has_remaining = match self {
             Self::None => false,
             Self::One(one) => one != key,
@@ -39,11 +39,11 @@ impl ServiceSet {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::naming) fn is_empty(&self) -> bool {
         matches!(self, Self::None)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &ServiceKey> {
+    pub(in crate::naming) fn iter(&self) -> impl Iterator<Item = &ServiceKey> {
         let (one, many) = match self {
             Self::None => (None, None),
             Self::One(one) => (Some(one), None),

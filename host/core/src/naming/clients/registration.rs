@@ -1,13 +1,13 @@
 //! Registration and deregistration of instances, and the connections of their clients.
 
-use super::checks::Subject;
-use super::distro::WriteOrigin;
-use super::published::have_same_values;
-use super::quota::QuotaResource;
-use super::registry::Publication;
-use super::{Effect, Naming, QuotaExceeded};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance, KEY_ID_GENERATOR};
+use crate::naming::checks::Subject;
+use crate::naming::distro::WriteOrigin;
+use crate::naming::registry::Publication;
+use crate::naming::registry::published::have_same_values;
+use crate::naming::registry::quota::QuotaResource;
+use crate::naming::{Effect, Naming, QuotaExceeded};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
@@ -202,7 +202,7 @@ impl Naming {
     }
 
     /// Removes a publication and its check. One that `is_lost` has ended without a deregistration.
-    pub(super) fn unpublish(
+    pub(in crate::naming) fn unpublish(
         &mut self,
         now: Millis,
         client: &ClientId,

@@ -1,7 +1,7 @@
 //! Counts of subscribers, clients and checks on this node.
 
-use super::Naming;
 use crate::ids::{ClientId, ServiceKey};
+use crate::naming::Naming;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};

@@ -1,10 +1,10 @@
 //! The instances that are registered here, as another registry should list them.
 //! Seeds and last-known instances are not among them.
 
-use super::Naming;
-use super::registry::ServiceEntry;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
+use crate::naming::Naming;
+use crate::naming::registry::ServiceEntry;
 use crate::time::Millis;
 use std::collections::HashSet;
 use std::sync::Arc;

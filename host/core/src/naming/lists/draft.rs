@@ -10,10 +10,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A service's overlays, by [`Instance::metadata_id`].
-pub(super) type Overlays = BTreeMap<String, Overlay>;
+pub(in crate::naming) type Overlays = BTreeMap<String, Overlay>;
 
 /// Returns `instance` with its overlay applied.
-pub(super) fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc<Instance> {
+pub(in crate::naming) fn with_overlay(
+    overlays: Option<&Overlays>,
+    instance: &Arc<Instance>,
+) -> Arc<Instance> {
     match overlays.and_then(|all| all.get(&instance.metadata_id())) {
         Some(overlay) => Arc::new(overlay.apply(instance)),
         None if facts::has_reserved(&instance.metadata) => Arc::new(Overlay::default().apply(instance)),
@@ -23,7 +26,7 @@ pub(super) fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>
 
 /// The last published list with the changes since then.
 #[derive(Debug)]
-pub(super) struct ListDraft {
+pub(in crate::naming) struct ListDraft {
     pub instances: InstanceList,
     /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
     /// `None` if there are none, as in most services.
@@ -38,7 +41,7 @@ fn is_dependent(instance: &Instance) -> bool {
 
 impl ListDraft {
     /// Builds a draft from all published instances, in order of precedence.
-    pub(super) fn build<'a>(
+    pub(in crate::naming) fn build<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: Option<&Overlays>,
     ) -> Self {
@@ -50,14 +53,14 @@ impl ListDraft {
     }
 
     /// Returns whether another client also publishes one of `instances`.
-    pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
+    pub(in crate::naming) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
         self.contested
             .as_ref()
             .is_some_and(|all| instances.iter().any(|one| all.get(one.sort_key()).is_some()))
     }
 
     /// Builds the entries at the keys of `changed` again, from instances in order of precedence.
-    pub(super) fn repair<'a>(
+    pub(in crate::naming) fn repair<'a>(
         &mut self,
         changed: &InstanceList,
         published: impl Iterator<Item = &'a Arc<Instance>>,
@@ -76,7 +79,7 @@ impl ListDraft {
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
     /// repaired.
-    pub(super) fn apply_change(
+    pub(in crate::naming) fn apply_change(
         &mut self,
         removed: &[Arc<Instance>],
         new: &[Arc<Instance>],

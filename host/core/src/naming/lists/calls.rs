@@ -22,13 +22,13 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(super) fn takes_calls(instance: &Instance) -> bool {
+pub(in crate::naming) fn takes_calls(instance: &Instance) -> bool {
     instance.healthy && instance.enabled && instance.weight > 0.0
 }
 
 /// Returns the protocol that an instance has registered. An application may register its web port and its
 /// Dubbo port under one name, and a consumer can use only one of them. So neither replaces the other.
-pub(super) fn protocol(instance: &Instance) -> &str {
+pub(in crate::naming) fn protocol(instance: &Instance) -> &str {
     let is_dubbo_application = || instance.metadata.iter().any(|(key, _)| key.starts_with("dubbo."));
     instance.metadata.get("protocol").unwrap_or_else(|| if is_dubbo_application() { "dubbo" } else { "" })
 }
@@ -153,7 +153,7 @@ impl ServiceSnapshot {
     }
 
     /// Returns an unhealthy copy of an instance that is held back, or a healthy copy of one that is spared.
-    pub(super) fn substitute(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+    pub(in crate::naming) fn substitute(&self, instance: &Instance) -> Option<&Arc<Instance>> {
         self.held_back(instance).or_else(|| self.spared(instance))
     }
 
@@ -257,7 +257,7 @@ impl ServiceSnapshot {
 
     /// Evaluates the protection threshold. Returns `None` without one, without instances (N113), or if
     /// protection is off.
-    pub(super) fn threshold_for(
+    pub(in crate::naming) fn threshold_for(
         &self,
         healthy: usize,
         total: usize,

@@ -1,9 +1,9 @@
 //! Why instances are unhealthy.
 
-use super::registry::Publication;
-use super::{Naming, ProbeState, TargetId};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::naming::registry::Publication;
+use crate::naming::{Naming, ProbeState, TargetId};
 use crate::plugin::Outcome;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};

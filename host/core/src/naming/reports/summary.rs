@@ -1,8 +1,8 @@
 //! The health of a service in a few numbers.
 
-use super::{Protection, ServiceSnapshot};
 use crate::check_state::CheckState;
 use crate::instance::Instance;
+use crate::naming::{Protection, ServiceSnapshot};
 use crate::{facts, roles};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

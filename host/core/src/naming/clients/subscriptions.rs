@@ -1,9 +1,9 @@
 //! Subscriptions, and the pushes to their subscribers.
 
-use super::push::{PendingPush, Recipients};
-use super::quota::QuotaResource;
-use super::{Effect, Naming, PUSH_RETRY_DELAY, QuotaExceeded, ServiceSnapshot, Subscription};
 use crate::ids::{ClientId, ServiceKey};
+use crate::naming::lists::push::{PendingPush, Recipients};
+use crate::naming::registry::quota::QuotaResource;
+use crate::naming::{Effect, Naming, PUSH_RETRY_DELAY, QuotaExceeded, ServiceSnapshot, Subscription};
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Naming {
         }
     }
 
-    pub(super) fn push_due(&mut self, now: Millis) {
+    pub(in crate::naming) fn push_due(&mut self, now: Millis) {
         for (service, PendingPush { to, since, .. }) in self.pushes.take_due(now, self.options.push_delay) {
             if !self.switches.push_enabled {
                 continue;
@@ -91,7 +91,7 @@ impl Naming {
         }
     }
 
-    pub(super) fn push(
+    pub(in crate::naming) fn push(
         &mut self,
         now: Millis,
         since: Millis,

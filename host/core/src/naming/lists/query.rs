@@ -86,7 +86,7 @@ pub struct FilterInput {
 }
 
 impl FilterInput {
-    pub(super) fn push(&mut self, instance: Arc<Instance>, is_omitted: bool) {
+    pub(in crate::naming) fn push(&mut self, instance: Arc<Instance>, is_omitted: bool) {
         self.omitted.extend(is_omitted.then_some(self.instances.len()));
         self.instances.push(instance);
     }
@@ -111,20 +111,20 @@ impl FilterInput {
 }
 
 /// A parsed `clusters` parameter.
-pub(super) enum ClusterFilter<'a> {
+pub(in crate::naming) enum ClusterFilter<'a> {
     All,
     Named(Vec<&'a str>),
 }
 
 impl<'a> ClusterFilter<'a> {
-    pub(super) fn parse(list: &'a str) -> Self {
+    pub(in crate::naming) fn parse(list: &'a str) -> Self {
         if list.trim().is_empty() {
             return Self::All;
         }
         Self::Named(list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect())
     }
 
-    pub(super) fn contains(&self, cluster: &str) -> bool {
+    pub(in crate::naming) fn contains(&self, cluster: &str) -> bool {
         match self {
             Self::All => true,
             Self::Named(names) => names.contains(&cluster),

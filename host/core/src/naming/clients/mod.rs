@@ -1,0 +1,8 @@
+//! The requests of clients: registrations, heartbeats and subscriptions, with their limits and timeouts.
+
+pub(super) mod admission;
+pub(super) mod expire;
+pub(super) mod heartbeat;
+pub(super) mod param_limits;
+pub(super) mod registration;
+pub(super) mod subscriptions;

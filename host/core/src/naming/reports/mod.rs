@@ -1,0 +1,9 @@
+//! Read-only views of the naming state, for operators, metrics and other registries.
+
+pub(super) mod causes;
+pub(super) mod census;
+pub(super) mod comparison;
+pub(super) mod drain;
+pub(super) mod registrations;
+pub(super) mod summary;
+pub(super) mod view;
