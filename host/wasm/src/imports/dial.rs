@@ -143,7 +143,9 @@ pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duratio
     let (stream, peer) = connected.inspect_err(|error| {
         call.notes.trouble = is_local_shortage(error).then(OwnTrouble::out_of_sockets);
     })?;
-    call.scope.note_reached(peer);
+    if let Some(route) = call.scope.route_mut() {
+        route.note_connected(peer);
+    }
     call.notes.note_request();
     Ok(stream)
 }

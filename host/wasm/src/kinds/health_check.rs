@@ -6,6 +6,7 @@ use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
 use crate::input::settings_change::SettingsChange;
 use crate::net::handover::Handover;
+use crate::net::last_pass;
 use crate::net::route::TargetRoute;
 use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
 use crate::runtime::call::{
@@ -247,6 +248,10 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
     });
     if let Ok(verdict) = &result {
         plugin.meter.record_verdict(verdict.outcome);
+        let tcp_peer = report.scope.route().and_then(|route| route.tcp_peer);
+        if let Some(peer) = tcp_peer.filter(|_| verdict.outcome.is_pass() && !call.is_mock) {
+            last_pass::record(&call.target.address, peer);
+        }
     }
     CheckRun {
         result,

@@ -5,6 +5,7 @@ pub(crate) mod datagram;
 pub(crate) mod dns;
 pub(crate) mod egress;
 pub(crate) mod handover;
+pub(crate) mod last_pass;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
 pub(crate) mod route;

@@ -12,6 +12,8 @@ pub(crate) struct TargetRoute {
     /// Whether a selected port leads to the check's own.
     is_mock: bool,
     latest: Option<Attempt>,
+    /// The peer of the latest TCP connection to the check's own port.
+    pub(crate) tcp_peer: Option<SocketAddr>,
 }
 
 #[derive(Clone, Copy)]
@@ -23,7 +25,7 @@ enum Attempt {
 
 impl TargetRoute {
     pub(crate) const fn new(preferred: SocketAddr, others: Vec<IpAddr>, is_mock: bool) -> Self {
-        Self { preferred, others, selected_port: None, is_mock, latest: None }
+        Self { preferred, others, selected_port: None, is_mock, latest: None, tcp_peer: None }
     }
 
     /// Returns the address that is tried first, with the selected port.
@@ -57,6 +59,14 @@ impl TargetRoute {
             self.preferred.set_ip(peer.ip());
         }
         self.latest = Some(Attempt::Reached(peer));
+    }
+
+    /// Like [`Self::note_reached`], for a TCP connection.
+    pub(crate) fn note_connected(&mut self, peer: SocketAddr) {
+        self.note_reached(peer);
+        if peer.port() == self.preferred.port() {
+            self.tcp_peer = Some(peer);
+        }
     }
 
     /// Describes the latest attempt, unless the instance's own address says it all.

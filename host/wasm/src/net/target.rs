@@ -1,6 +1,8 @@
 //! Resolves the address of a health check's target.
 
+use super::last_pass;
 use super::resolver::{ResolveError, resolve};
+use crate::sanitize::one_line;
 use muster_core::network;
 use muster_core::plugin::{Outcome, Verdict};
 use muster_core::targets::{TargetAllowList, TargetDenied};
@@ -9,6 +11,8 @@ use std::time::Duration;
 
 /// Maximum number of a name's addresses that are tried. Each silent one holds a socket.
 const MAX_ADDRESSES: usize = 16;
+/// Maximum length of a verdict's message, in bytes.
+const MAX_MESSAGE_LEN: usize = 256;
 
 /// The addresses of a target, in the resolver's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,8 +33,9 @@ impl From<SocketAddr> for TargetAddresses {
 /// manually specified target), all addresses are allowed.
 ///
 /// # Errors
-/// Returns a failed verdict if the name does not exist, and an inconclusive one if the resolver fails or no
-/// address is allowed.
+/// Returns a failed verdict if the name does not exist, or if the resolver fails and the address of the last
+/// pass accepts no connection within another `timeout`. Returns an inconclusive one if the resolver fails
+/// otherwise, or if no address is allowed.
 pub async fn resolve_target(
     address: &str,
     port: u16,
@@ -46,7 +51,28 @@ pub async fn resolve_target(
         Ok(Err(ResolveError::Unknown(reason))) => (Outcome::Inconclusive, "host.resolver-failed", reason),
         Err(_) => (Outcome::Inconclusive, "host.resolver-timeout", "timed out".to_owned()),
     };
+    if outcome == Outcome::Inconclusive
+        && let Some(failure) = Box::pin(last_address_failure(address, port, timeout, targets)).await
+    {
+        return Err(failure);
+    }
     Err(Verdict::from_host(outcome, code, format!("the name {address} cannot be resolved: {reason}")))
+}
+
+/// Returns a failed verdict if the address of the last pass is still allowed, and accepts no connection.
+async fn last_address_failure(
+    name: &str,
+    port: u16,
+    timeout: Duration,
+    targets: Option<&TargetAllowList>,
+) -> Option<Verdict> {
+    let last = last_pass::address(name, port)?;
+    let peer = allowed(&[last.ip()], port, targets).ok()?.first;
+    let error = last_pass::connect_failure(peer, timeout).await?;
+    let message = format!(
+        "the name {name} cannot be resolved, and its last address {peer} accepts no connection: {error}"
+    );
+    Some(Verdict::from_host(Outcome::Failed, "host.unresolved", one_line(&message, MAX_MESSAGE_LEN)))
 }
 
 /// Returns the addresses that `targets` allows.
@@ -105,6 +131,24 @@ mod tests {
         assert_eq!(allowed(&found, 80, None).unwrap().others, found[1..]);
         let verdict = allowed(&found[..1], 80, Some(&targets)).unwrap_err();
         assert!(verdict.message.contains("10.0.0.1"), "{}", verdict.message);
+    }
+
+    #[tokio::test]
+    async fn last_address_fails_only_if_it_is_allowed_and_accepts_no_connection() {
+        let name = "stopped.muster.test";
+        let timeout = Duration::from_secs(5);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let peer = listener.local_addr().unwrap();
+        last_pass::record(name, peer);
+        assert_eq!(last_address_failure(name, peer.port(), timeout, None).await, None);
+
+        drop(listener);
+        let verdict = last_address_failure(name, peer.port(), timeout, None).await.unwrap();
+        assert_eq!((verdict.outcome, &*verdict.code), (Outcome::Failed, "host.unresolved"));
+        assert!(verdict.message.contains(&peer.to_string()), "{}", verdict.message);
+        let others = TargetAllowList::new(vec!["127.0.0.2/32".parse().unwrap()]).unwrap();
+        assert_eq!(last_address_failure(name, peer.port(), timeout, Some(&others)).await, None);
+        assert_eq!(last_address_failure("new.muster.test", peer.port(), timeout, None).await, None);
     }
 
     #[tokio::test]
