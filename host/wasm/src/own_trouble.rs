@@ -10,8 +10,10 @@ const MAX_MESSAGE_LEN: usize = 256;
 /// The cause of a failed step, with a description for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OwnTrouble {
-    /// The client certificate is outside its validity period, or was rejected.
+    /// The client certificate is outside its validity period.
     Certificate(String),
+    /// The server has rejected a client certificate within its validity period. Either side may be wrong.
+    RejectedCertificate(String),
     /// A certificate, key or list of CAs cannot be parsed.
     TlsSetting(String),
     /// The name servers gave no answer.
@@ -29,7 +31,8 @@ impl OwnTrouble {
         Self::TlsSetting(format!("the setting {key:?} {problem}"))
     }
 
-    /// Makes a failure inconclusive. A target that passed regardless, or told its role, keeps its verdict.
+    /// Makes a failure inconclusive, unless the target may be its cause. A target that passed regardless, or
+    /// told its role, keeps its verdict.
     pub(crate) fn excuse(&self, verdict: Verdict) -> Verdict {
         let has_role = verdict.facts.iter().any(|(key, _)| key == ROLE);
         let (code, reason) = match self {
@@ -37,6 +40,11 @@ impl OwnTrouble {
             // With this code, a member gives no second opinion.
             Self::Shortage(reason) => ("plugin.overloaded", reason),
             _ if verdict.outcome == Outcome::Inconclusive => return verdict,
+            // With this code, the instance is spared until another one passes.
+            Self::RejectedCertificate(reason) => {
+                let message = one_line(reason, MAX_MESSAGE_LEN);
+                return Verdict::from_host(Outcome::Failed, "host.certificate-rejected", message);
+            }
             Self::Certificate(reason) => ("host.client-certificate", reason),
             Self::TlsSetting(reason) => ("host.tls-setting", reason),
             Self::Resolver(reason) => ("host.resolver-failed", reason),

@@ -7,14 +7,14 @@ use muster_tests::wait::ensure;
 use muster_tests::{Node, eventually};
 
 /// Makes port 53 of the namespace the only source of the system resolver.
-const OWN_RESOLVER: &str = r#"files=$(mktemp -d)
+pub(crate) const OWN_RESOLVER: &str = r#"files=$(mktemp -d)
 echo 'nameserver 127.0.0.1' >"$files/resolv.conf"
 echo 'hosts: dns' >"$files/nsswitch.conf"
 for file in resolv.conf nsswitch.conf; do [ ! -e /etc/$file ] || mount --bind "$files/$file" /etc/$file; done
 [ ! -d /run/nscd ] || mount -t tmpfs none /run/nscd
 rm -r "$files""#;
 
-fn dnsmasq(port: u16, lines: &str) -> ConfiguredServer {
+pub(crate) fn dnsmasq(port: u16, lines: &str) -> ConfiguredServer {
     let text =
         format!("port={port}\nlisten-address=127.0.0.1\nbind-interfaces\nno-resolv\nno-hosts\n{lines}");
     ConfiguredServer::start("dnsmasq", &["--no-daemon", "--conf-file=conf"], &[("conf", &text)], port)

@@ -1,5 +1,6 @@
 //! Trouble on the node's side is never a verdict, and hides no failure of another step.
 
+use crate::dns_forwarders::{OWN_RESOLVER, dnsmasq};
 use crate::fixture::{ran_in_network_namespace, with};
 use crate::nginx::nginx;
 use muster_tests::ports::free_port;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(120);
 const EXCUSED: &str = "inconclusive host.client-certificate";
+const REJECTED: &str = "failed host.certificate-rejected";
 
 fn config(timeout: &str) -> Config {
     let keys = ["first-delay", "first-spread", "min-interval", "max-interval"];
@@ -125,7 +127,8 @@ fn a_bad_client_certificate_excuses_only_its_own_step() {
     for (port, checker) in [(modern, &http), (old, &http), (redis_port, &redis)] {
         cases.push((port, checker, "valid", "passed"));
         cases.push((port, checker, "corrupt", "inconclusive"));
-        cases.extend(["expired", "early", "foreign"].map(|secret| (port, checker, secret, EXCUSED)));
+        cases.push((port, checker, "foreign", REJECTED));
+        cases.extend(["expired", "early"].map(|secret| (port, checker, secret, EXCUSED)));
     }
     let start = |(port, checker, secret, expected)| {
         (register(&node, "127.0.0.1", port, &with_identity(checker, secret)), expected)
@@ -133,6 +136,37 @@ fn a_bad_client_certificate_excuses_only_its_own_step() {
     for (instance, expected) in cases.into_iter().map(start).collect::<Vec<_>>() {
         wait_for(&node, &instance, expected);
     }
+}
+
+#[test]
+fn a_server_that_rejects_a_valid_certificate_is_spared_until_another_passes() {
+    let files = TlsFiles::new();
+    files.write("valid.pem", &certificate(&files.issuer, 2020, 2200));
+    files.write("foreign.pem", &certificate(&new_issuer(), 2020, 2200));
+    let [strict, lax] = [(); 2].map(|()| free_port());
+    let servers = [(strict, "ssl_verify_client on; return 200"), (lax, "return 200")];
+    let _nginx =
+        nginx(lax, &servers.map(|(port, rest)| tls_server(&files, port, "valid.pem", rest)).concat());
+    let node = node_with_secrets(&files, &["ca", "foreign"]);
+    let instance = register(&node, "127.0.0.1", strict, &with_identity(&json!({"type": "HTTP"}), "foreign"));
+    let (service, _) = instance.split_once('&').unwrap();
+    let healthy_ports = || -> Vec<Value> {
+        let list = node.get(format!("/nacos/v1/ns/instance/list?{service}&healthyOnly=true")).json();
+        list["hosts"].as_array().into_iter().flatten().map(|host| host["port"].clone()).collect()
+    };
+    wait_for(&node, &instance, REJECTED);
+    // The failure has been committed well before the tenth probe.
+    eventually(DEADLINE, || {
+        let probe = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data()["probe"].clone();
+        ensure(probe["runs"].as_u64() >= Some(10), || probe.to_string())
+    });
+    assert_eq!(healthy_ports(), [json!(strict)]);
+
+    node.post(format!("/nacos/v1/ns/instance?{service}&ip=127.0.0.1&port={lax}&ephemeral=false")).ok();
+    eventually(DEADLINE, || {
+        let ports = healthy_ports();
+        ensure(ports == [json!(lax)], || format!("{ports:?}"))
+    });
 }
 
 #[test]
@@ -250,4 +284,20 @@ fn a_lack_of_local_ports_or_name_servers_is_inconclusive() {
     ] {
         wait_for(&node, &register(&node, host, port, &json!({"type": "TCP"})), expected);
     }
+}
+
+#[test]
+fn without_a_name_server_only_a_target_whose_last_address_is_dead_fails() {
+    if ran_in_network_namespace(OWN_RESOLVER) {
+        return;
+    }
+    let name_server = dnsmasq(53, "local=/test/\nhost-record=db.muster.test,127.0.0.9");
+    let node = Node::with(config("30s"));
+    let target = TcpListener::bind("127.0.0.9:7000").unwrap();
+    let instance = register(&node, "db.muster.test", 7000, &json!({"type": "TCP"}));
+    wait_for(&node, &instance, "passed");
+    drop(name_server);
+    wait_for(&node, &instance, "inconclusive host.resolver-failed");
+    drop(target);
+    wait_for(&node, &instance, "failed host.unresolved");
 }

@@ -93,9 +93,11 @@ impl ClientIdentity {
         if self.is_answered.load(Ordering::Relaxed) && self.rejection.get().is_none() {
             return None;
         }
-        let problem = self.invalidity.get().or_else(|| self.rejection.get())?;
         let setting = &self.setting;
-        Some(OwnTrouble::Certificate(format!("the client certificate in the setting {setting:?} {problem}")))
+        let describe =
+            |problem: &String| format!("the client certificate in the setting {setting:?} {problem}");
+        let invalid = self.invalidity.get().map(describe).map(OwnTrouble::Certificate);
+        invalid.or_else(|| self.rejection.get().map(describe).map(OwnTrouble::RejectedCertificate))
     }
 
     pub(super) async fn observe_handshake(
