@@ -132,6 +132,9 @@ fn team_sees_its_incident_and_blind_check_on_every_member_and_after_restarts() {
         "/incidents/0/before/changes/1/author": "nacos", "/incidents/0/before/count": 2,
     });
     cluster.all().for_each(|node| drop(overview(node, &token, &incident)));
+    // The correction must not hide the first publish, here or after the restart below.
+    admin.send("POST", "/nacos/v1/cs/configs?tenant=prod&group=G&dataId=db.txt&content=b").json();
+    cluster.all().for_each(|node| drop(overview(node, &token, &incident)));
     let text = as_team(&["incidents"]);
     assert!(text.starts_with("2 instances of 2 services are down since "), "{text}");
     for part in [

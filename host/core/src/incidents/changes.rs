@@ -57,8 +57,7 @@ pub struct PrecedingChange {
 /// The changes before an incident whose objects the caller may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeSearch {
-    /// The latest of each kind and object, before the first failure and after it; at most 20. Newest first,
-    /// except that those of other services and of other namespaces are last.
+    /// The latest of each kind and object, before the first failure and after it; at most 20. Newest first.
     pub changes: Vec<PrecedingChange>,
     /// Including those that are not listed.
     pub count: usize,
@@ -75,14 +74,6 @@ pub struct ChangeHistory {
     pub gaps: Vec<(Millis, Millis)>,
 }
 
-/// The relation of a change to the services of an incident, closest first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Relation {
-    /// It applies to one of them, or they may use its object.
-    Close,
-    Remote,
-}
-
 impl ChangeHistory {
     /// Returns the changes before any of the `failures` that may concern `services`, all of which the caller
     /// may read. The first failure may be unrelated to the others.
@@ -95,30 +86,25 @@ impl ChangeHistory {
         let (since, end) = failures.into_inner();
         let start = since - LOOK_BACK;
         let namespaces: HashSet<_> = services.iter().map(ServiceKey::namespace).collect();
-        let relation = |change: &PrecedingChange| {
+        let is_related = |change: &PrecedingChange| {
             let PrecedingChange { namespace_id: namespace, group_name: group, name, .. } = change;
             let is_readable = |kind| may_read(&ResourceRef { kind, namespace, group, name });
-            let is_near = namespaces.contains(namespace.as_str());
             match change.kind {
                 ChangeKind::ConfigPublished | ChangeKind::BetaChanged | ChangeKind::ConfigDeleted => {
-                    let relation = if is_near { Relation::Close } else { Relation::Remote };
-                    is_readable(ResourceKind::Configs).then_some(relation)
+                    namespaces.contains(namespace.as_str()) && is_readable(ResourceKind::Configs)
                 }
-                ChangeKind::PluginChanged => is_readable(ResourceKind::Plugins).then_some(Relation::Close),
+                ChangeKind::PluginChanged => is_readable(ResourceKind::Plugins),
                 // The readers of a service may list the bindings that cover it.
-                ChangeKind::BindingChanged => {
-                    let scope = BindingScope::parse_clusters(name)?;
-                    services.iter().any(|key| scope.covers_service(key)).then_some(Relation::Close)
-                }
-                _ if services.contains(&ServiceKey::new(namespace, group, name)) => Some(Relation::Close),
-                _ => (is_near && is_readable(ResourceKind::Services)).then_some(Relation::Remote),
+                ChangeKind::BindingChanged => BindingScope::parse_clusters(name)
+                    .is_some_and(|scope| services.iter().any(|key| scope.covers_service(key))),
+                _ => services.contains(&ServiceKey::new(namespace, group, name)),
             }
         };
         let recent = self.changes.iter().filter(|change| (start..=end).contains(&change.at));
-        let mut found: Vec<_> = recent.filter_map(|change| Some((relation(change)?, change))).collect();
-        found.sort_by_key(|(relation, change)| (*relation, Reverse(change.at)));
+        let mut found: Vec<_> = recent.filter(|change| is_related(change)).collect();
+        found.sort_by_key(|change| Reverse(change.at));
         let mut seen = HashSet::new();
-        found.retain(|&(_, change)| {
+        found.retain(|&change| {
             // One drain changes all services of its host.
             let object = (&change.namespace_id, &change.group_name, &change.name);
             // A rollback must not hide the change that it undoes.
@@ -130,7 +116,7 @@ impl ChangeHistory {
             ))
         });
         ChangeSearch {
-            changes: found.iter().take(MAX_LISTED_CHANGES).map(|&(_, change)| change.clone()).collect(),
+            changes: found.iter().take(MAX_LISTED_CHANGES).copied().cloned().collect(),
             count: found.len(),
             complete: self.gaps.iter().all(|(first, last)| *last < start || end < *first),
         }

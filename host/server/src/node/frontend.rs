@@ -107,7 +107,7 @@ fn route_states(
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
-            changes: RecentChanges::new(store.clone(), configs.index().clone()),
+            changes: RecentChanges::new(store.clone()),
             rules: RuleChecker {
                 settings: context.current_settings.clone(),
                 configs: configs.clone(),
