@@ -17,14 +17,14 @@ use muster_core::naming::{NamingCounters, ParamLimits, SourceSilence};
 use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
 use muster_core::{Millis, ServiceKey};
-use muster_raft::{RaftStatus, ReplicationStatus, Store};
+use muster_raft::{JoinState, RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_rollout::plugin_failures::PluginFailures;
 use muster_rollout::{RolloutHandle, VersionReporter};
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -61,9 +61,25 @@ pub(crate) struct StatusCollector(Arc<CollectorInner>);
 
 struct CollectorInner {
     sources: StatusSources,
-    /// The Raft term at startup.
-    first_term: u64,
+    elections: ElectionCounter,
     log: Mutex<CachedLogSize>,
+}
+
+/// Counts the Raft terms since this member joined its group. Catching up skips over earlier terms, which are
+/// no sign of unstable leadership.
+#[derive(Default)]
+struct ElectionCounter {
+    first_term: OnceLock<u64>,
+}
+
+impl ElectionCounter {
+    fn start(&self, term: u64) {
+        self.first_term.get_or_init(|| term);
+    }
+
+    fn count(&self, term: u64) -> u64 {
+        self.first_term.get().map_or(0, |first| term.saturating_sub(*first))
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -76,7 +92,7 @@ struct CachedLogSize {
 pub(crate) struct DurableStatus {
     pub(crate) raft: RaftStatus,
     pub(crate) progress: ReplicationStatus,
-    /// Terms that began since startup.
+    /// Terms that began since this member joined or rejoined its group.
     pub(crate) elections: u64,
     pub(crate) writable: bool,
     pub(crate) disk: DiskUsage,
@@ -84,8 +100,21 @@ pub(crate) struct DurableStatus {
 
 impl StatusCollector {
     pub(crate) fn new(sources: StatusSources) -> Self {
-        let first_term = sources.store.status().term;
-        Self(Arc::new(CollectorInner { sources, first_term, log: Mutex::default() }))
+        Self(Arc::new(CollectorInner {
+            sources,
+            elections: ElectionCounter::default(),
+            log: Mutex::default(),
+        }))
+    }
+
+    /// Waits until this member has caught up with its group, and then starts counting elections.
+    pub(crate) async fn count_elections_from_join(self) {
+        let store = &self.0.sources.store;
+        let mut join_state = store.join_state();
+        let has_joined = join_state.wait_for(|state| *state == JoinState::CaughtUp).await.is_ok();
+        if has_joined {
+            self.0.elections.start(store.status().term);
+        }
     }
 
     pub(crate) async fn durable(&self) -> DurableStatus {
@@ -93,7 +122,7 @@ impl StatusCollector {
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
         let raft = store.status();
         DurableStatus {
-            elections: raft.term.saturating_sub(self.0.first_term),
+            elections: self.0.elections.count(raft.term),
             writable: status.writes_possible.failure().is_none(),
             raft,
             progress,
@@ -272,5 +301,18 @@ fn registry_counts(counters: &NamingCounters, silence: Option<SourceSilence>) ->
         clients,
         subscriptions,
         warnings,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn elections_count_from_the_join() {
+        let elections = ElectionCounter::default();
+        assert_eq!(elections.count(40), 0);
+        elections.start(41);
+        assert_eq!((elections.count(41), elections.count(43)), (0, 2));
     }
 }

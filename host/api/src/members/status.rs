@@ -154,7 +154,7 @@ types! {
         pub group: Option<String>,
         pub role: String,
         pub term: u64,
-        /// Terms that began since startup.
+        /// Terms that began since this member joined or rejoined its group.
         pub elections: u64,
         pub leader: Option<RaftMember>,
         pub members: Vec<RaftMember>,

@@ -262,6 +262,10 @@ impl OpenedNode {
             certificates: Box::new(move || served_tls.expiries()),
             clock: clock.clone(),
         });
+        context
+            .stages
+            .work
+            .spawn_until_stopped("election-count", collector.clone().count_elections_from_join());
         let agreement = members::agreement_monitor(&context, &registry);
         let hub = members::join(&context, &registry, &configs, &collector, &agreement, cluster).await?;
 
