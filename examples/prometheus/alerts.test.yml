@@ -167,15 +167,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
             exp_annotations:
-              summary: orders has no healthy instance
+              summary: "orders is down: no instance works"
               runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
       - {eval_time: 2m, alertname: MusterManyServicesDown, exp_alerts: []}
       - eval_time: 3m
         alertname: MusterManyServicesDown
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 12 services have no healthy instance; look for a shared dependency or a wrong check binding
+              summary: 12 services are down; look for a shared dependency or a wrong check binding
               runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
   - interval: 15s
     input_series:
@@ -211,3 +212,312 @@ tests:
               runbook: operations/clustering.html#what-happens-in-a-failure
               description: Run `muster status`. A lost voter counts towards the quorum until you remove it, even if a new machine has replaced it.
       - {eval_time: 5m, alertname: MusterMemberAway, exp_alerts: []}
+
+  - name: a service whose providers have crashed, or exit without deregistering, is down for an hour
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="orders"}
+        values: _ 1x59 stale
+      - series: muster_services_down{instance="a"}
+        values: 0 1x59 0x5
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MusterServiceDown, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - eval_time: 60m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - {eval_time: 60m, alertname: MusterManyServicesDown, exp_alerts: []}
+      - {eval_time: 61m, alertname: MusterServiceDown, exp_alerts: []}
+
+  # Nine of them are retired after five minutes.
+  - name: subscribed services that were stopped in order never add up to a critical alert
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s0"}
+        values: _ 1x59 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s1"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s2"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s3"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s4"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s5"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s6"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s7"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s8"}
+        values: _ 1x4 stale
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="s9"}
+        values: _ 1x4 stale
+      - series: muster_services_down{instance="a"}
+        values: 0x65
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MusterManyServicesDown, exp_alerts: []}
+      - eval_time: 60m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: s0}
+            exp_annotations:
+              summary: "s0 is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire s0 -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - {eval_time: 61m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 61m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  - name: a service that is scaled to zero while subscribed is down until it is retired
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="reports"}
+        values: _ 1x8 stale
+      - series: muster_services_down{instance="a"}
+        values: 0x12
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: reports}
+            exp_annotations:
+              summary: "reports is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire reports -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - {eval_time: 10m, alertname: MusterServiceDown, exp_alerts: []}
+
+  - name: a service with instances is down for as long as none works
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="restarts-with-503"}
+        values: 1x90
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="passes-at-weight-0"}
+        values: 1x90
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="replicas-only"}
+        values: 1x90
+      - series: muster_services_down{instance="a"}
+        values: 3x90
+    alert_rule_test:
+      - eval_time: 90m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: restarts-with-503}
+            exp_annotations:
+              summary: "restarts-with-503 is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire restarts-with-503 -n prod --group G`; add `--keep` if it regularly scales to zero.
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: passes-at-weight-0}
+            exp_annotations:
+              summary: "passes-at-weight-0 is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire passes-at-weight-0 -n prod --group G`; add `--keep` if it regularly scales to zero.
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: replicas-only}
+            exp_annotations:
+              summary: "replicas-only is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire replicas-only -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - {eval_time: 90m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  # A rolling deployment, autoscaling, a job that deregisters, a name that never had an instance, a cold start
+  # and a primary with replicas have no series of muster_service_down, although instances may be unhealthy.
+  - name: working, starting and idle services raise no alert
+    interval: 1m
+    input_series:
+      - series: muster_services_down{instance="a"}
+        values: 0x10
+      - series: muster_unhealthy_instances{instance="a"}
+        values: 0 30 30 0 2 2 2 0x3
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 2m, alertname: MusterManyServicesDown, exp_alerts: []}
+      - {eval_time: 6m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 6m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  - name: a cold start that never works is down after its grace period
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="orders"}
+        values: _ _ 1x5
+      - series: muster_services_down{instance="a"}
+        values: 0 0 1x5
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MusterServiceDown, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+
+  - name: a namespace that is deleted just after its providers have died raises no alert
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="preview"}
+        values: _ 1 stale
+      - series: muster_services_down{instance="a"}
+        values: 0 10 0x5
+    alert_rule_test:
+      - {eval_time: 1m45s, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 1m45s, alertname: MusterManyServicesDown, exp_alerts: []}
+      - {eval_time: 2m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 2m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  - name: a blind check is not a service that is down
+    interval: 1m
+    input_series:
+      - series: muster_health_unchecked{instance="a", namespace="prod", group="G", service="db"}
+        values: 2x5
+      - series: muster_services_down{instance="a"}
+        values: 0x5
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: MusterCheckWithoutVerdicts
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: db}
+            exp_annotations:
+              summary: The health check of db gives no verdicts for 2 of its instances
+              runbook: operations/monitoring.html#checks-without-verdicts
+              description: They keep their last health. Run `muster status` for the cause.
+      - {eval_time: 5m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 5m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  - name: a member that omits the health metrics raises no alert
+    interval: 1m
+    input_series:
+      - series: muster_services_down{instance="a"}
+        values: 0x5
+      - series: muster_services_down{instance="b"}
+        values: 0 stale
+      - series: muster_data_current{instance="b"}
+        values: 1 0x4
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MusterServiceDown, exp_alerts: []}
+      - {eval_time: 5m, alertname: MusterManyServicesDown, exp_alerts: []}
+
+  - name: an outage stays reported without a quorum, and while members omit the health metrics in turn
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", namespace="prod", group="G", service="orders"}
+        values: 1 1 stale _ 1 1
+      - series: muster_service_down{instance="b", namespace="prod", group="G", service="orders"}
+        values: 1x3 stale
+      - series: muster_services_down{instance="a"}
+        values: 10 10 stale _ 10 10
+      - series: muster_services_down{instance="b"}
+        values: 10x3 stale
+      - series: muster_writes_possible{instance="a"}
+        values: 0x5
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - eval_time: 2m
+        alertname: MusterManyServicesDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 10 services are down; look for a shared dependency or a wrong check binding
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+      - eval_time: 4m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - eval_time: 4m
+        alertname: MusterManyServicesDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 10 services are down; look for a shared dependency or a wrong check binding
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+
+  # With honorLabels, only the series without their own `namespace` and `service` get the target's.
+  - name: with the Prometheus Operator's target labels, an alert fires once and names the registered service
+    interval: 1m
+    input_series:
+      - series: muster_service_down{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="prod", group="G", service="orders"}
+        values: 1x5
+      - series: muster_services_down{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="infra", service="muster"}
+        values: 10x5
+      - series: muster_health_unchecked{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="prod", group="G", service="db"}
+        values: 1x5
+      - series: muster_service_down{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="prod", group="G", service="orders"}
+        values: 1x5
+      - series: muster_services_down{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="infra", service="muster"}
+        values: 10x5
+      - series: muster_health_unchecked{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="prod", group="G", service="db"}
+        values: 1x5
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MusterServiceDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: muster, endpoint: http, namespace: prod, group: G, service: orders}
+            exp_annotations:
+              summary: "orders is down: no instance works"
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+              description: Run `muster incidents -n prod`. If the service has no instances and is no longer needed, run `muster service retire orders -n prod --group G`; add `--keep` if it regularly scales to zero.
+      - eval_time: 2m
+        alertname: MusterManyServicesDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: muster, endpoint: http, namespace: infra, service: muster}
+            exp_annotations:
+              summary: 10 services are down; look for a shared dependency or a wrong check binding
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+      - eval_time: 2m
+        alertname: MusterCheckWithoutVerdicts
+        exp_alerts:
+          - exp_labels: {severity: warning, job: muster, endpoint: http, namespace: prod, group: G, service: db}
+            exp_annotations:
+              summary: The health check of db gives no verdicts for 2 of its instances
+              runbook: operations/monitoring.html#checks-without-verdicts
+              description: They keep their last health. Run `muster status` for the cause.
+
+  - name: a list that omits a running member is one warning, and lost contact is critical
+    interval: 1m
+    input_series:
+      - series: muster_member_differences{instance="a", topic="member-list"}
+        values: 1x6
+      - series: muster_member_differences{instance="b", topic="member-list"}
+        values: 1x6
+      - series: muster_member_differences{instance="a", topic="contact"}
+        values: 0x3 1x2
+    alert_rule_test:
+      - {eval_time: 3m, alertname: MusterMembersDiffer, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterMemberListDiffers
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: member-list}
+            exp_annotations:
+              summary: A member list omits a member
+              runbook: operations/troubleshooting.html#members-differ
+              description: Run `muster lookup show`, and make every member's lookup name all members.
+      - eval_time: 5m
+        alertname: MusterMembersDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, topic: contact}
+            exp_annotations:
+              summary: a sees members that differ in contact
+              runbook: operations/troubleshooting.html#members-differ
+              description: Run `muster status` for the members and the fix.

@@ -54,7 +54,7 @@ groups:
           description: Replace it, and send SIGHUP to the node.
 
       - alert: MusterApiKeyExpires
-        expr: min without (instance) (muster_api_key_expiry_timestamp_seconds) - time() < 14 * 86400
+        expr: min without (instance, pod) (muster_api_key_expiry_timestamp_seconds) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: An API key expires within 14 days
@@ -87,13 +87,23 @@ groups:
           description: Run `muster status`. A lost voter counts towards the quorum until you remove it, even if a new machine has replaced it.
 
       - alert: MusterMembersDiffer
-        expr: muster_member_differences{topic!~"settings|plugins|last-known|unknown"} > 0
+        expr: muster_member_differences{topic!~"member-list|settings|plugins|last-known|unknown"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees members that differ in {{ $labels.topic }}"
           runbook: operations/troubleshooting.html#members-differ
           description: Run `muster status` for the members and the fix.
+
+      # Members stay connected although a list omits one. If they do not, MusterMembersDiffer fires too.
+      - alert: MusterMemberListDiffers
+        expr: max without (instance, pod) (muster_member_differences{topic="member-list"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A member list omits a member
+          runbook: operations/troubleshooting.html#members-differ
+          description: Run `muster lookup show`, and make every member's lookup name all members.
 
       - alert: MusterLookupFails
         expr: muster_lookup_healthy == 0
@@ -152,25 +162,28 @@ groups:
           summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
           runbook: operations/monitoring.html#plugins-that-keep-failing
 
+      # A member that is not current omits this metric and the next, so the others decide.
       - alert: MusterServiceDown
-        expr: max without (instance) (muster_service_down) > 0
+        expr: max without (instance, pod) (muster_service_down) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.service }} has no healthy instance"
+          summary: "{{ $labels.service }} is down: no instance works"
           runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+          description: "Run `muster incidents -n {{ $labels.namespace }}`. If the service has no instances and is no longer needed, run `muster service retire {{ $labels.service }} -n {{ $labels.namespace }} --group {{ $labels.group }}`; add `--keep` if it regularly scales to zero."
 
+      # Unlike the series of muster_service_down, this count leaves out services that were stopped in order.
       - alert: MusterManyServicesDown
-        expr: max without (instance) (muster_services_down) >= 10
+        expr: max without (instance, pod) (muster_services_down) >= 10
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} services have no healthy instance; look for a shared dependency or a wrong check binding"
+          summary: "{{ $value }} services are down; look for a shared dependency or a wrong check binding"
           runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
 
       # The node has already waited for 10 to 30 s.
       - alert: MusterCheckWithoutVerdicts
-        expr: sum without (instance) (muster_health_unchecked) > 0
+        expr: sum without (instance, pod) (muster_health_unchecked) > 0
         labels: {severity: warning}
         annotations:
           summary: "The health check of {{ $labels.service }} gives no verdicts for {{ $value }} of its instances"
@@ -179,7 +192,7 @@ groups:
 
       # Without `for`, because Nacos drops Muster's instances 90 s after the link has stopped.
       - alert: MusterMigrationLags
-        expr: min without (instance) (muster_migration_lag_seconds) > 60
+        expr: min without (instance, pod) (muster_migration_lag_seconds) > 60
         labels: {severity: critical}
         annotations:
           summary: The link to Nacos is stopped or behind
@@ -187,7 +200,7 @@ groups:
           description: Consumers on Nacos can lose the providers that have moved. Run `muster migration status`.
 
       - alert: MusterSourceSilent
-        expr: max without (instance) (muster_source_silence_seconds) > 60
+        expr: max without (instance, pod) (muster_source_silence_seconds) > 60
         labels: {severity: critical}
         annotations:
           summary: "The instances that are copied from Nacos were last confirmed {{ $value | humanizeDuration }} ago"
@@ -195,7 +208,7 @@ groups:
           description: They are removed after `naming.source-grace`. Start Nacos and the link.
 
       - alert: MusterMigrationConflicts
-        expr: max without (instance) (muster_migration_conflicts) > 0
+        expr: max without (instance, pod) (muster_migration_conflicts) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

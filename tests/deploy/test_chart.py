@@ -82,6 +82,7 @@ class Installed(unittest.TestCase):
         self.assertEqual(self.api.request("GET", f"{CORE}/secrets/plain-muster")[0], 404)
         monitor = self.api.call("GET", f"{MONITORS}/full-muster")["spec"]
         (endpoint,) = monitor["endpoints"]
+        self.assertIs(endpoint["honorLabels"], True)
         self.assertEqual((endpoint["scheme"], endpoint["tlsConfig"]), ("https", {"serverName": "muster"}))
         selector = monitor["selector"]["matchLabels"]
         services = [item["metadata"] for item in self.api.call("GET", f"{CORE}/services")["items"]]

@@ -15,6 +15,8 @@ spec:
   endpoints:
     - port: http
       path: /metrics
+      # Otherwise the target's `namespace` and `service` replace those of the registered services.
+      honorLabels: true
       interval: {{ $monitor.interval }}
       scheme: {{ $monitor.scheme | default "http" }}
       {{- with $monitor.tlsConfig }}
