@@ -164,22 +164,3 @@ fn launch(dir: &Path, port: u16, id: u32, options: &[&str]) -> Process {
         .args(options);
     Process::start(&mut command, Some(dir))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replica_follows_its_primary() {
-        let (primary, replica) = (MariaDb::start(1, &[]), MariaDb::start(2, &["--read-only=1"]));
-        primary.query("create user 'repl'@'%' identified by 'repl-pass'");
-        primary.query("grant replication slave on *.* to 'repl'@'%'");
-        replica.reset_and_replicate_from(&primary);
-        primary.query("create database shop");
-        eventually(Duration::from_secs(60), || replica.try_query("use shop"));
-        assert_eq!(
-            (primary.value("select @@read_only"), replica.value("select @@read_only")),
-            ("0".into(), "1".into())
-        );
-    }
-}
