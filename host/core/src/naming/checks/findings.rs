@@ -58,17 +58,16 @@ impl HealthChecks {
         }
     }
 
-    /// Reports a lasting lack of verdicts, if that lists a newcomer or ends a pass.
-    /// A pass outlasts probes that are merely late, so that a busy member changes no list.
+    /// Reports a lasting lack of verdicts, unless the instance is a newcomer that is known to fail.
+    /// Probes that are merely late only list a newcomer, so that a busy member ends no pass.
     pub(super) fn report_gap(&mut self, now: Millis, id: TargetId, subject: Subject<'_>) {
         let Some(probe) = self.probes.get(id).filter(|_| self.checks_here(id)) else { return };
         let Some(gap) = probe.gap.as_ref().filter(|gap| now.since(gap.since) >= NO_VERDICT_TIMEOUT) else {
             return;
         };
         let record = &subject.instance.check;
-        let lists_newcomer = record.awaits_readiness() && !record.is_known_unready();
-        let ends_pass = !record.passed.is_empty() && gap.count > 0;
-        if !record.is_unverified && (lists_newcomer || ends_pass) {
+        let is_blind = if record.awaits_readiness() { !record.is_known_unready() } else { gap.count > 0 };
+        if is_blind && !record.is_unverified {
             self.report(id, subject, Finding::NoVerdict);
         }
     }
@@ -87,7 +86,7 @@ impl HealthChecks {
             return false;
         }
         let check = self.resolve(subject);
-        let stamp = check.failure_stamp(subject);
+        let stamp = self.failure_stamp(id, subject, &check);
         self.proposals.set_health(subject, healthy, reason, stamp.map(|stamp| &**stamp));
         true
     }
@@ -101,7 +100,7 @@ impl HealthChecks {
 
     /// Adds the current revision to the failure of an instance that has failed again.
     fn renew_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
-        let stamp = check.failure_stamp(subject);
+        let stamp = self.failure_stamp(id, subject, check);
         let stored = if subject.instance.ephemeral {
             subject.stamp(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default()
         } else {

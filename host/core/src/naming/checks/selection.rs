@@ -19,6 +19,9 @@ use crate::time::Millis;
 use arcstr::ArcStr;
 use std::sync::Arc;
 
+/// Code of a probe whose client certificate was within its validity period, but was rejected.
+const CERTIFICATE_REJECTED: &str = "host.certificate-rejected";
+
 /// The effective check of a service cluster.
 #[derive(Debug)]
 pub(super) struct ResolvedCheck {
@@ -51,12 +54,6 @@ impl ResolvedCheck {
 
     pub(super) fn group_key(&self, client: &ClientId, instance: &Instance) -> GroupKey {
         fingerprint(&(self.group_fingerprint, client, &instance.ip, self.selected.port_of(instance)))
-    }
-
-    /// Returns the revision to store with a failure that may hide the instance.
-    /// A binding only marks a persistent instance as unhealthy.
-    pub(super) fn failure_stamp(&self, subject: Subject<'_>) -> Option<&ArcStr> {
-        self.failure_stamp.as_ref().filter(|_| subject.instance.ephemeral || self.selected.binding.is_none())
     }
 
     pub(super) fn job(
@@ -199,6 +196,25 @@ impl HealthChecks {
             fingerprint: checker_fingerprint,
             group_fingerprint: fingerprint(&(checker_fingerprint, timing, subject.service.key.namespace())),
         })
+    }
+
+    /// Returns the revision to store with the latest failure of a target, if that may hide the instance.
+    /// A binding only marks a persistent instance as unhealthy.
+    pub(super) fn failure_stamp<'a>(
+        &self,
+        id: TargetId,
+        subject: Subject<'_>,
+        check: &'a ResolvedCheck,
+    ) -> Option<&'a ArcStr> {
+        let last = self.state(id).and_then(|state| state.last.as_ref());
+        // Only a stamped failure is spared, and one wrong client certificate must not empty the service.
+        if last.is_some_and(|(_, verdict)| verdict.code == CERTIFICATE_REJECTED) {
+            return Some(&check.coverage.revision);
+        }
+        check
+            .failure_stamp
+            .as_ref()
+            .filter(|_| subject.instance.ephemeral || check.selected.binding.is_none())
     }
 
     /// Returns whether the switches allow the checks of a service.
