@@ -24,6 +24,9 @@ types! {
         pub port: u16,
         /// Whether to query the other members. Default: `true`.
         pub aggregation: Option<bool>,
+        /// Whether to advance the next probe of a passing instance, to at most one per second.
+        /// A later request shows its verdict. Default: `false`.
+        pub refresh: Option<bool>,
     }
 
     pub struct InstanceExplanation {
@@ -59,6 +62,12 @@ types! {
         /// Whether clients get it as healthy because no passing instance replaces it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub spared: bool,
+        /// Whether its check rejects it as a replica, which is no problem.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub standby: bool,
+        /// Whether it is a newcomer that clients get although it has only failed, because no instance passes.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub unready: bool,
         #[serde(default)]
         pub published_facts: BTreeMap<String, String>,
         #[serde(default)]

@@ -25,7 +25,7 @@ types! {
         pub problem_count: usize,
         /// Details of the first problem of a service.
         pub incident: Option<Incident>,
-        /// Largest first; at most 20.
+        /// Those with a service that is down first, then the largest; at most 20.
         #[serde(default)]
         pub incidents: Vec<GroupedIncident>,
         /// Including those that are not listed.
@@ -65,7 +65,7 @@ types! {
 
     pub struct IncidentList {
         pub time: u64,
-        /// Largest first; at most 20.
+        /// Those with a service that is down first, then the largest; at most 20.
         pub incidents: Vec<GroupedIncident>,
         /// Including those that are not listed.
         pub incident_count: usize,
@@ -83,13 +83,16 @@ types! {
     #[derive(Default)]
     pub struct ServiceTotals {
         pub total: usize,
-        /// Services without instances are not counted.
+        /// Those in the state `working`.
         pub healthy: usize,
         pub degraded: usize,
-        /// Including empty services that have subscribers.
         pub down: usize,
+        #[serde(default)]
+        pub starting: usize,
+        #[serde(default)]
+        pub unknown: usize,
         pub instances: usize,
-        /// Enabled and unhealthy.
+        /// Enabled and unhealthy, without standbys.
         pub unhealthy_instances: usize,
         pub disabled_instances: usize,
         /// Lost in the last hour, and not replaced.
@@ -162,9 +165,9 @@ types! {
 
     #[serde(untagged, rename_all_fields = "camelCase")]
     pub enum Problem {
-        /// `service-down`: no enabled instance is healthy. `service-protected`: some are, and the protection
-        /// threshold is reached. `service-degraded`: some are unhealthy. `service-empty`: it has subscribers
-        /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its
+        /// `service-down`: its state is `down`. `service-degraded`: some instances are unhealthy.
+        /// `service-protected`: so many that the protection threshold is reached. `service-empty`: it is
+        /// idle, but has subscribers. `service-spared`: no instance passes the check of a binding, so its
         /// failures hide none. `batches-skipped`: a check leaves out instances that are registered in a
         /// batch. `service-unverified`: newcomers are listed because their check gives no verdicts.
         /// `service-unchecked`, `service-flapping` and `service-warning`: see its `concerns`.

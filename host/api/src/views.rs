@@ -49,6 +49,9 @@ types! {
     pub struct ServiceSummary {
         #[serde(flatten)]
         pub name: ServiceName,
+        /// Whether it no longer exists, and is shown because it is down or has subscribers.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub removed: bool,
         pub ephemeral: bool,
         #[serde(flatten)]
         pub health: HealthSummary,
@@ -59,7 +62,7 @@ types! {
         /// The instances that were lost in the last hour, and not replaced. They are not in `total`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub lost: usize,
-        /// The start of its oldest current failure or loss, if that is known.
+        /// The start of its oldest current failure or loss, or else since when it is empty, if that is known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub since: Option<u64>,
         /// The most frequent cause of those.
@@ -75,7 +78,7 @@ types! {
 
     /// Get a service with its clusters and instances, and the cause for each unhealthy instance.
     ///
-    /// Returns 404 with code 21008 if the service does not exist.
+    /// Returns 404 with code 21008 if the service does not exist, unless it is still shown as `removed`.
     pub struct GetServiceDetail {
         #[serde(flatten)]
         pub service: ServiceParams,

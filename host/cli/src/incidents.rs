@@ -7,12 +7,13 @@ use muster_api::common::MissingMember;
 use muster_api::members::CodedFinding;
 use muster_api::overview::{IncidentList, ListIncidents};
 use muster_base::date::format_utc;
-use muster_base::escape;
+use muster_base::{escape, shell};
 use muster_command::namespaces;
 use muster_core::incidents::{
     AffectedService, CauseCount, ChangeKind, CommonTraits, Incident, PrecedingChange,
 };
 use muster_core::instance::Cause;
+use muster_core::naming::ServiceState;
 use serde_json::json;
 
 /// Maximum number of names in one line.
@@ -61,24 +62,36 @@ pub(crate) fn warn_of_missing(members: &[MissingMember]) {
 }
 
 fn as_text(list: &IncidentList) -> String {
-    let mut blocks: Vec<_> = list.incidents.iter().map(describe).collect();
+    let (down, others): (Vec<_>, Vec<_>) = list.problems.iter().partition(|one| is_service_down(one));
+    let mut blocks: Vec<_> = down_services(&down).into_iter().collect();
+    blocks.extend(list.incidents.iter().map(describe));
     if blocks.is_empty() {
         let is_complete = list.missing_members.is_empty();
         blocks.push(if is_complete { "There is no incident." } else { "No incident is known." }.into());
     }
     let unlisted = list.incident_count.saturating_sub(list.incidents.len());
-    blocks.extend((unlisted > 0).then(|| format!("And {}.", count(unlisted, "smaller incident"))));
+    blocks.extend((unlisted > 0).then(|| format!("And {}.", count(unlisted, "further incident"))));
     if let Some(since) = list.losses_known_since {
         blocks.push(format!("Losses before {}, when recording began, are not known.", date(since)));
     }
-    if list.problem_count > 0 {
+    if list.problem_count > down.len() {
         let mut lines = vec!["Other problems of services:".to_owned()];
-        lines.extend(list.problems.iter().map(describe_finding));
+        lines.extend(others.into_iter().map(describe_finding));
         let unlisted = list.problem_count.saturating_sub(list.problems.len());
         lines.extend((unlisted > 0).then(|| format!("- and {unlisted} more")));
         blocks.push(lines.join("\n"));
     }
     blocks.join("\n\n")
+}
+
+pub(crate) fn is_service_down(finding: &CodedFinding) -> bool {
+    finding.code == "service-down"
+}
+
+/// Returns the block that names the services that are down, if there are any.
+pub(crate) fn down_services(findings: &[&CodedFinding]) -> Option<String> {
+    let lines: Vec<_> = findings.iter().copied().map(describe_finding).collect();
+    (!lines.is_empty()).then(|| format!("Services that are down:\n{}", lines.join("\n")))
 }
 
 pub(crate) fn describe_finding(finding: &CodedFinding) -> String {
@@ -87,20 +100,36 @@ pub(crate) fn describe_finding(finding: &CodedFinding) -> String {
 
 /// Returns the first line of an incident.
 pub(crate) fn headline(incident: &Incident) -> String {
+    let bound = if incident.at_least { "at least " } else { "" };
+    let instances = format!("{bound}{}", count(incident.instances, "instance"));
+    let is_one = incident.instances == 1;
     let services = match &incident.services[..] {
         [only] => service_name(only),
         _ => count(incident.service_count, "service"),
     };
-    let text = format!(
-        "{}{} of {services} {} down since {}{}{}",
-        if incident.at_least { "At least " } else { "" },
-        count(incident.instances, "instance"),
-        if incident.instances == 1 { "is" } else { "are" },
-        date(incident.since.0),
-        if incident.since_exact { "" } else { " or earlier" },
-        common_traits(&incident.common),
-    );
+    let down: Vec<_> = down_in(incident).map(service_name).collect();
+    let what = if down.is_empty() {
+        format!(
+            "{} of {services} {} down",
+            instances.replacen("at", "At", 1),
+            if is_one { "is" } else { "are" }
+        )
+    } else {
+        format!(
+            "{} {} down: {instances}{} {} failed",
+            names(down.into_iter(), incident.services_down),
+            if incident.services_down == 1 { "is" } else { "are" },
+            if incident.service_count == 1 { String::new() } else { format!(" of {services}") },
+            if is_one { "has" } else { "have" },
+        )
+    };
+    let doubt = if incident.since_exact { "" } else { " or earlier" };
+    let text = format!("{what} since {}{doubt}{}", date(incident.since.0), common_traits(&incident.common));
     escape::line(&text).into_owned()
+}
+
+fn down_in(incident: &Incident) -> impl Iterator<Item = &AffectedService> {
+    incident.services.iter().filter(|service| service.state == Some(ServiceState::Down))
 }
 
 fn common_traits(CommonTraits { hosts, host_count, cluster, metadata }: &CommonTraits) -> String {
@@ -137,6 +166,13 @@ fn describe(incident: &Incident) -> String {
         changes.push("no change that you may read is recorded in the 10 minutes before".into());
     }
     rows.extend(["before"].into_iter().chain(std::iter::repeat("")).zip(changes));
+    if let Some(service) = down_in(incident).find(|service| service.empty) {
+        let arguments = shell::select(&service.namespace_id, &service.group_name, &service.service_name);
+        rows.push((
+            "advice",
+            format!("if it was stopped on purpose, run `muster service retire {arguments}`"),
+        ));
+    }
     let rows = rows.iter().map(|(label, text)| format!("  {label:<9}  {}", escape::line(text)));
     [headline(incident)].into_iter().chain(rows).collect::<Vec<_>>().join("\n")
 }
@@ -184,9 +220,9 @@ fn consumers(Incident { consumers, services_down, .. }: &Incident) -> String {
         }
     };
     match services_down {
-        0 => format!("{who}; every service still has a healthy instance"),
-        1 => format!("{who}; 1 service has no healthy instance"),
-        _ => format!("{who}; {services_down} services have no healthy instance"),
+        0 => format!("{who}; no service is down"),
+        1 => format!("{who}; 1 service is down"),
+        _ => format!("{who}; {services_down} services are down"),
     }
 }
 

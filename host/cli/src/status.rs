@@ -3,7 +3,7 @@
 use super::access::lockouts;
 use super::node_api::NodeClient;
 use super::{Failure, columns, exit, runtime};
-use crate::incidents::{describe_finding, headline};
+use crate::incidents::{describe_finding, down_services, headline, is_service_down};
 use crate::output::OutputArgs;
 use muster_api::members::{
     ClusterHealth, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport, StatusResponse,
@@ -75,11 +75,18 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
         (true, false) => "The cluster has no problems, but its members may answer differently.",
         (true, true) => "The cluster is healthy.",
     };
-    let mut lines = headlines(health);
+    let (mut down, mut warnings): (Vec<_>, Vec<_>) = warnings.iter().partition(|one| is_service_down(one));
+    warnings.splice(..0, down.drain(down.len().min(MAX_LISTED_WARNINGS)..));
+    let mut lines: Vec<_> = down_services(&down).map(|block| block + "\n").into_iter().collect();
+    lines.extend(headlines(health));
     lines.extend([columns::with_header(&HEADERS, rows), String::new(), verdict.to_owned()]);
     lines.extend(findings.iter().map(describe_finding));
     lines.extend(health.migration.as_ref().map(crate::migration::describe));
-    lines.extend(list("Warnings:", warnings.iter().map(describe_finding), health.warning_count));
+    lines.extend(list(
+        "Warnings:",
+        warnings.into_iter().map(describe_finding),
+        health.warning_count.saturating_sub(down.len()),
+    ));
     lines.extend(check_warnings(statuses.iter().flatten()));
     lines.extend(refused_registrations(statuses.iter().flatten()));
     let access: Vec<_> = statuses.iter().map(|status| status.as_ref()?.access.as_ref()).collect();
@@ -89,7 +96,7 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     lines.join("\n")
 }
 
-/// Returns the first lines of the largest incidents.
+/// Returns the first lines of the worst incidents.
 fn headlines(health: &ClusterHealth) -> Vec<String> {
     let hint = match health.incidents.len() {
         0 => return Vec::new(),

@@ -116,12 +116,6 @@ impl Instance {
         })
     }
 
-    /// Returns whether it is a newcomer under `--readiness` that has neither failed nor been listed for lack
-    /// of verdicts. It says nothing about the health of its service yet.
-    pub fn is_starting(&self) -> bool {
-        self.healthy && self.check.awaits_readiness() && !self.check.is_unverified
-    }
-
     /// Returns whether it is unhealthy because of its role, which the protection threshold never overrides.
     pub fn has_rejected_role(&self) -> bool {
         !self.healthy && self.metadata.get(facts::KEY_REJECTED_ROLE).is_some()

@@ -24,6 +24,7 @@ mod ignored_settings;
 pub mod import;
 pub mod incidents;
 pub mod instance;
+pub mod instance_health;
 mod metadata;
 pub mod migration;
 pub mod name_rules;

@@ -6,6 +6,11 @@ use std::collections::BTreeMap;
 
 /// Metadata key of a service. With the value `true`, the service stays while it has no instances.
 pub const KEY_KEEP: &str = "muster.keep";
+/// Service metadata key. If `true`, the service is idle rather than down while it has no instances.
+pub const KEY_MAY_BE_EMPTY: &str = "muster.may-be-empty";
+/// Service metadata key. Limits [`KEY_MAY_BE_EMPTY`] to a service that has become empty by this time, in
+/// milliseconds since the Unix epoch, so that a retirement hides no crash of providers that return.
+pub const KEY_EMPTY_BY: &str = "muster.may-be-empty.by";
 
 /// Metadata key of a service cluster: whether its check probes instances that are registered in a batch.
 pub const KEY_BATCHES: &str = "muster.check.batches";

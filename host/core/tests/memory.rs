@@ -38,7 +38,7 @@ unsafe impl GlobalAlloc for Counting {
 static ALLOCATOR: Counting = Counting;
 
 /// Registers 100,000 instances, lets all fail a check with the longest reason, and replaces each instance and
-/// service by a new one. Returns the bytes that the history then holds.
+/// service by a new one. Returns the bytes that the history then holds, with a lapse for every service.
 fn history_bytes(per_service: u16) -> usize {
     let before = ALLOCATED.get();
     let (mut tracker, mut history) = (ServiceTracker::default(), HealthHistory::default());
@@ -63,16 +63,17 @@ fn history_bytes(per_service: u16) -> usize {
             tracker.observe(Millis(1), (&key, &update), reason, &mut history);
         }
     }
+    tracker.take_overdue(Millis::from_secs(1), &mut history);
     drop(tracker);
     ALLOCATED.get().wrapping_sub(before)
 }
 
 #[test]
-fn history_of_100_000_instances_takes_at_most_40_mb() {
+fn history_of_100_000_instances_takes_at_most_60_mb() {
     for per_service in [1, 100] {
         let bytes = history_bytes(per_service);
         println!("{per_service} instances per service: {bytes} bytes");
-        assert!((4_000_000..40_000_000).contains(&bytes), "{per_service} per service: {bytes} bytes");
+        assert!((4_000_000..60_000_000).contains(&bytes), "{per_service} per service: {bytes} bytes");
     }
 }
 
@@ -132,8 +133,13 @@ impl Survivor {
         for (key, instance) in Self::registrations(1) {
             let version = Version::new(1, Self::PEER);
             let state = PublicationState::Live(vec![Arc::new(instance)]);
-            let records =
-                vec![PublicationRecord { key, version, state, disconnected: false, retained_for: None }];
+            let records = vec![PublicationRecord {
+                key,
+                version,
+                state,
+                disconnected: false,
+                retained_for: None,
+            }];
             self.naming.receive(self.now, Self::PEER, DistroMessage::Sync { seq: 1, records });
         }
     }

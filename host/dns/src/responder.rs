@@ -6,7 +6,7 @@ use crate::sources::{Lookup, Sources};
 use crate::zone::{Outcome, Transport, Zone};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{Calls, ServiceSnapshot};
 use muster_core::{Instance, Millis};
 use muster_registry::lists::ListBuilder;
 use muster_registry::naming::{NameMatch, PublishedServices};
@@ -168,11 +168,13 @@ impl DnsResponder {
 
     /// Returns the instances that an SDK would choose from.
     fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
-        let mut result = snapshot.select(&self.lists.query("", false));
+        let decision = snapshot.decide(&self.lists.query("", false));
         // Nacos also applies the default threshold of 0 once no instance is healthy.
         let has_threshold = snapshot.protect_threshold().is_some_and(|threshold| threshold > 0.0);
-        let is_protected = result.protected && has_threshold;
-        result.instances.retain(|instance| instance.is_shown_healthy(is_protected) && instance.weight > 0.0);
-        result.instances
+        let is_chosen =
+            |calls: Calls| calls.is_listed_healthy() && (has_threshold || calls != Calls::Protected);
+        let chosen =
+            decision.instances.iter().filter(|one| is_chosen(one.calls) && one.instance.weight > 0.0);
+        chosen.map(|one| one.instance.clone()).collect()
     }
 }

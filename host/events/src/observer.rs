@@ -15,8 +15,10 @@ use muster_base::tasks::Tasks;
 use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
-use muster_core::events::{Event, EventKind, HealthHistory, HealthState, ServiceTracker, ServiceUpdate};
-use muster_core::{Instance, Millis};
+use muster_core::events::{
+    Event, EventKind, HealthHistory, HealthState, ServiceTracker, ServiceUpdate, SharedLapses,
+};
+use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
 use std::collections::BTreeMap;
@@ -26,6 +28,8 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(100);
+
+type PendingLapses = BoxFuture<'static, Vec<SharedLapses>>;
 
 /// The state that events are derived from.
 pub struct Sources {
@@ -41,6 +45,8 @@ pub struct Sources {
     pub status: Arc<NodeStatus>,
     /// Waits until this node has applied all committed writes. Returns whether a quorum has confirmed that.
     pub read_barrier: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
+    /// Requests the lapses of the other members, until one of them responds.
+    pub peer_lapses: Box<dyn Fn() -> PendingLapses + Send + Sync>,
     /// The node's clock.
     pub clock: Clock,
 }
@@ -54,6 +60,8 @@ struct Observer {
     quorum_alert: QuorumAlert,
     /// The pending call of [`Sources::read_barrier`].
     barrier: Option<BoxFuture<'static, bool>>,
+    /// The pending call of [`Sources::peer_lapses`].
+    lapses: Option<PendingLapses>,
     /// The members as events have reported them. The bus's history also has what this node saw in isolation.
     reported: HealthHistory,
     /// The offset of the date that the health history is based on.
@@ -95,6 +103,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         contact: ContactTracker::default(),
         quorum_alert: QuorumAlert::default(),
         barrier: None,
+        lapses: None,
         reported: HealthHistory::default(),
         date_offset,
         advertised: Vec::new(),
@@ -102,7 +111,9 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     let members = observer.sources.members.list().load_full();
     observer.member_events(now, &members);
     observer.events.open(observer.sources.clock.clone());
+    observer.services.set_current(is_current);
     if is_current {
+        observer.lapses = Some((observer.sources.peer_lapses)());
         observer.go_live();
     }
     let (sender, stopped) = oneshot::channel();
@@ -137,13 +148,17 @@ impl Observer {
     async fn run(&mut self, stop: &CancellationToken) {
         loop {
             let is_last = stop.is_cancelled();
-            let goes_live = !self.events.is_live()
+            if self.sources.status.data_current.failure().is_some() {
+                self.services.set_current(false);
+            }
+            let has_caught_up = !self.services.is_current()
                 && stop.run_until_cancelled(self.sources.has_current_data()).await == Some(true);
             let members = self.sources.members.list().load_full();
             let is_confirmed = stop.run_until_cancelled(self.check_contact(&members)).await == Some(true);
             let now = self.date();
             self.observe_members(now, &members);
             self.observe_services(|_| true).await;
+            self.review_services(has_caught_up).await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
             self.events.log().expire(now);
             self.events.history_mut().expire(now);
@@ -154,14 +169,48 @@ impl Observer {
                 self.observe_members(now, &members);
             }
             self.report_quorum(now, &members);
-            if goes_live {
+            if has_caught_up && !self.events.is_live() {
                 self.go_live();
             }
             self.advertise_hooks();
             if is_last {
                 return;
             }
-            stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await;
+            stop.run_until_cancelled(self.pause()).await;
+        }
+    }
+
+    /// Waits for the next round, or for the lapses of the other members.
+    async fn pause(&mut self) {
+        let Some(pending) = &mut self.lapses else { return tokio::time::sleep(INTERVAL).await };
+        let Ok(lapses) = tokio::time::timeout(INTERVAL, pending).await else { return };
+        self.lapses = None;
+        // An adopted lapse ends at once if its service seems to work, so the instances must be up to date.
+        self.observe_services(|_| true).await;
+        for shared in lapses {
+            let adopted = self.events.history_mut().adopt_lapses(shared);
+            self.review(adopted).await;
+        }
+    }
+
+    /// Decides the states that change without an update: at the end of a grace, or when this member
+    /// `has_caught_up`.
+    async fn review_services(&mut self, has_caught_up: bool) {
+        let now = self.date();
+        let mut due = self.services.take_overdue(now, &mut self.events.history_mut());
+        if has_caught_up {
+            due.extend(self.services.set_current(true));
+            self.lapses = Some((self.sources.peer_lapses)());
+        }
+        self.review(due).await;
+    }
+
+    async fn review(&mut self, services: Vec<ServiceKey>) {
+        let now = self.date();
+        for service in services {
+            let events = self.services.review(now, &service, &mut self.events.history_mut());
+            self.events.publish(events);
+            tokio::task::consume_budget().await;
         }
     }
 

@@ -40,7 +40,8 @@ impl Events {
                     events.extend(proposal_event(&ProposedChange::from_slot(key.clone(), (**slot).clone())));
                 }
                 (_, Some(Row::ProposedChange(proposal))) => events.extend(proposal_event(proposal)),
-                (RowKey::Namespace(id), _) => {
+                (RowKey::Namespace(id), row) => {
+                    self.history_mut().follow_namespace(at, id, row.is_some());
                     let subject = Subject::Namespace(id.as_str().into());
                     events.push(Event { at, kind: EventKind::NamespaceChanged, subject });
                 }

@@ -178,7 +178,7 @@ fn a_service_that_is_down_is_a_warning() {
     let status = wait_status(&node, |status| status["warnings"][0]["code"] == "service-down");
     assert_eq!(
         status["warnings"][0]["what"],
-        "the service public/DEFAULT_GROUP/stock has no healthy instance"
+        "the service public/DEFAULT_GROUP/stock is down: no instance works"
     );
     assert_eq!(json!([status["well"], status["agreed"], status["findings"]]), json!([true, true, []]));
     let route = "/nacos/v3/admin/muster/status?scope=cluster&problems=true";

@@ -74,7 +74,7 @@ fn provider(node: &Node, token: &str, zone: &str, port: u16) -> Grpc {
 
 fn check_unknown_is_not_shown_as_fine(node: &Node, token: &str) {
     let cases: [(&[&str], i32, &str); 4] = [
-        (&["service", "list", "-n", "prod"], 0, "UNCHECKED DEFAULT_GROUP carts 2 2 0 0"),
+        (&["service", "list", "-n", "prod"], 0, "UNCHECKED STATE DEFAULT_GROUP carts 2 2 0 0"),
         (&["service", "list", "-n", "prod"], 0, "checked-cache 2 2 0 1"),
         (&["incidents", "-n", "public"], 1, "public:*:naming/*"),
         (&["status"], 1, "run `muster incidents`"),

@@ -40,6 +40,7 @@ mod rollouts;
 mod secret_rotation;
 mod secrets;
 mod seeds;
+mod service_states;
 mod short_lists;
 mod snapshots;
 mod sole_voters;

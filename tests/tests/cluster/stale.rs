@@ -65,7 +65,9 @@ fn follower_with_a_full_disk_accepts_credentials_only_for_metrics_until_it_has_c
     let ephemeral = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80";
     key.send("POST", ephemeral).has(503, OUT_OF_DATE);
     key.send("GET", "/nacos/v3/admin/muster/status").has(503, OUT_OF_DATE);
-    admin_at_full.send("GET", "/nacos/metrics").has(200, "muster_data_current 0");
+    let metrics = admin_at_full.send("GET", "/nacos/metrics");
+    metrics.has(200, "muster_data_current 0");
+    assert!(!metrics.body.contains("muster_services_down"), "alerts take the maximum of all members");
     assert_ne!(key.send("GET", "/nacos/metrics").status, 200, "the key lacks the permission");
     // The CLI signs with the node's key file, which is not durable data.
     let (code, output, errors) = muster(full, &["status"]);

@@ -142,10 +142,10 @@ fn a_missed_heartbeat_is_the_cause_and_dates_the_problem() {
     };
     let down_since = dated(since)["since"].as_u64().unwrap();
 
-    // A service that loses its last instance is a problem as long as somebody depends on it.
+    // A service that loses its last instance in order is down if somebody depends on it.
     let _client = subscriber(node, &namespace, "cart");
     node.delete(format!("/nacos/v1/ns/instance?{service}&ip=127.0.0.9&port=5")).ok();
-    assert_eq!(fields(&dated(down_since), &["code", "severity"]), json!(["service-empty", "critical"]));
+    assert_eq!(fields(&dated(down_since), &["code", "severity"]), json!(["service-down", "critical"]));
 }
 
 #[test]

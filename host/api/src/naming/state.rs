@@ -5,6 +5,7 @@ use crate::common::{MissingMember, ServiceParams, is_default};
 use muster_core::check_state::CheckState as InstanceCheckState;
 use muster_core::concern::{Concern, ConcernKind};
 use muster_core::instance::{Instance, Overlay};
+use muster_core::instance_health::Health;
 use muster_core::naming::ServiceSnapshot;
 
 types! {
@@ -85,6 +86,12 @@ types! {
         /// Whether it is a newcomer that clients get without a pass, because its check gives no verdicts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub unverified: bool,
+        /// Whether its check rejects it as a replica, which is no problem.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub standby: bool,
+        /// Whether it is a newcomer that clients get although it has only failed, because no instance passes.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub unready: bool,
         /// Worst first. Only in the details of a service, and on request in its state.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub concerns: Vec<Concern>,
@@ -122,12 +129,13 @@ impl ServiceState {
 impl CheckProgress {
     pub fn of(service: &ServiceSnapshot, instance: &Instance) -> Self {
         let held_back = service.is_held_back(instance);
-        let has_timed_out = instance.check.awaits_readiness() && instance.check.lacks_verdicts();
-        let is_listed = instance.healthy && instance.enabled && !held_back;
+        let listed = (instance.enabled && !held_back).then(|| instance.health());
         Self {
             check_state: instance.check_state(),
             held_back,
-            unverified: is_listed && has_timed_out,
+            unverified: listed == Some(Health::Blind) && instance.check.awaits_readiness(),
+            standby: instance.health() == Health::Standby,
+            unready: listed == Some(Health::Starting { has_failed: true }),
             concerns: Vec::new(),
         }
     }
@@ -147,7 +155,9 @@ impl InstanceState {
     pub fn health(&self) -> &'static str {
         let has = |kind| self.check.concerns.iter().any(|concern| concern.kind == kind);
         match self.check.check_state {
+            _ if self.check.standby => "standby",
             _ if !self.healthy => "unhealthy",
+            _ if self.check.unready => "unready",
             _ if self.check.held_back => "held-back",
             _ if self.check.unverified => "unverified",
             _ if has(ConcernKind::Unchecked) => "unchecked",

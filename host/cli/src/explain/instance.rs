@@ -72,6 +72,12 @@ fn is_protected(data: &InstanceExplanation) -> bool {
 }
 
 fn health(data: &InstanceExplanation) -> String {
+    if data.standby {
+        return "standby: its check rejects it as a replica".into();
+    }
+    if data.unready {
+        return "unready: it has only failed; clients still get it, because no instance passes".into();
+    }
     if !is_protected(data) {
         return health_name(data.healthy).to_owned();
     }

@@ -99,7 +99,8 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 let (ip, port) = parse_host_port(&instance)
                     .ok_or_else(|| Failure::Usage(format!("{instance:?} is not HOST:PORT")))?;
                 let client = service.client().await?;
-                let request = ExplainInstance { service: client.service(), ip, port, aggregation: None };
+                let request =
+                    ExplainInstance { service: client.service(), ip, port, aggregation: None, refresh: None };
                 let shown = show(client.server, &request, output, instance::as_text).await;
                 exit_code(&shown.map_err(about(&client))?.missing_members, 0)
             }

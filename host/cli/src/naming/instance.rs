@@ -134,7 +134,19 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
 
 /// Returns the state of a service with everything that the members know of its instances.
 pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<ServiceState, Failure> {
-    let state = client.existing(client.state_with_concerns().await?)?;
+    let state = client.state_with_concerns().await?;
+    if state.is_none()
+        && let Some(state) = super::retire::removed(client).await?.and_then(|removed| removed.health.state)
+    {
+        return Err(Failure::failed(format!(
+            "service {} is {}: it has no instances, and was removed. Start its providers, or run \
+             `muster service retire {}`",
+            client.label(),
+            state.as_str(),
+            client.arguments()
+        )));
+    }
+    let state = client.existing(state)?;
     incidents::warn_of_missing(&state.missing_members);
     Ok(state)
 }

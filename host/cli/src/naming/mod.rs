@@ -6,6 +6,8 @@ mod drain;
 mod dry_run;
 pub(super) mod instance;
 mod instance_args;
+mod retire;
 pub(super) mod service;
+mod service_list;
 mod wait;
 mod watch;

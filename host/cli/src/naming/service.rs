@@ -1,7 +1,7 @@
 //! `muster service`: manages services and their health checks.
 
 use super::dry_run::DryRunArgs;
-use super::{dry_run, watch};
+use super::{dry_run, retire, service_list, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -9,28 +9,18 @@ use crate::plugin::warn_of_missing_checks;
 use crate::scope::{ScopeArgs, ServiceArgs};
 use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::codes::SERVICE_DELETE_FAILURE;
-use muster_api::naming::{
-    CheckSourceKind, CheckState, HealthChecker, ListNacosServices, ListedNacosService, NacosServiceSummary,
-    Pairs, ServiceState,
-};
-use muster_api::views::{ListServiceSummaries, ServiceSummary};
+use muster_api::naming::{CheckSourceKind, CheckState, HealthChecker, Pairs, ServiceState};
 use muster_command::arguments::{pair, script_setting};
 use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
-use muster_core::concern::ConcernKind;
-use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
+use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, NO_CHECKER};
 use muster_settings::MetadataOwner;
 use serde_json::{Value, json};
-use std::collections::HashMap;
-
-/// Requested page size of the service list; the node may return less.
-const PAGE_SIZE: usize = 10_000;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List services with their numbers of instances
+    /// List services with their states and numbers of instances; those that are down come first
     List {
         #[command(flatten)]
         scope: ScopeArgs,
@@ -74,6 +64,17 @@ pub(crate) enum Command {
     },
     /// Delete a service that has no instances
     Delete(ServiceArgs),
+    /// Declare that a service is not down while it has no instances
+    ///
+    /// Ends its alert, also after the empty service was removed. If it still has instances, stop them within
+    /// ten minutes. Providers can still register, and their next stop counts again.
+    Retire {
+        #[command(flatten)]
+        service: ServiceArgs,
+        /// Keep the service, and excuse every later stop too, for one that regularly scales to zero
+        #[arg(long)]
+        keep: bool,
+    },
     /// Set the health check of a service cluster
     ///
     /// Replaces the whole check, and overrides bindings and named checks. It first probes the healthy
@@ -191,96 +192,19 @@ impl ServiceChanges {
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     let result = runtime()?.block_on(async {
         match command {
-            Command::List { scope, pattern, output } => list(scope, pattern, *output).await,
+            Command::List { scope, pattern, output } => service_list::run(scope, pattern, *output).await,
             Command::Show { service, output } => show(service, *output).await,
             Command::Create { service, ephemeral, changes } => create(service, *ephemeral, changes).await,
             Command::Update { service, changes, remove_metadata } => {
                 update(service, changes, remove_metadata).await
             }
             Command::Delete(service) => delete(service).await,
+            Command::Retire { service, keep } => retire::run(service, *keep).await,
             Command::Check(arguments) => check(arguments).await,
             Command::Watch { service, output } => watch::run(&service.client().await?, *output).await,
         }
     });
     result.map(|()| exit::OK)
-}
-
-async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
-    let namespace = scope.namespace_id().await?;
-    let mut items = Vec::new();
-    for page in 1.. {
-        let request = ListNacosServices {
-            namespace_id: Some(namespace.clone()),
-            page_no: Some(page),
-            page_size: Some(PAGE_SIZE),
-            ..ListNacosServices::default()
-        };
-        let response = scope.server.call(&request).await?.data;
-        items.extend(response.page_items.into_iter().filter_map(|item| match item {
-            ListedNacosService::Summary(summary) => Some(summary),
-            ListedNacosService::WithInstances(_) => None,
-        }));
-        if page >= response.pages_available {
-            break;
-        }
-    }
-    let pattern = WildcardPattern::wildcard(pattern);
-    items.retain(|item| {
-        pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
-    });
-    let summaries = health_summaries(scope, &namespace).await?;
-    let summary = |item: &NacosServiceSummary| {
-        summaries.get(&ServiceKey::new(&namespace, &item.group_name, &item.name))
-    };
-    let unchecked = |item: &NacosServiceSummary| summary(item).map(unchecked_instances);
-    let counts = |item: &NacosServiceSummary| {
-        let health = summary(item).map(|one| &one.health);
-        health.map_or([None; 3], |one| {
-            [one.disabled, one.pending.unwrap_or(0), one.held_back.unwrap_or(0)].map(Some)
-        })
-    };
-    let to_json = |item: &NacosServiceSummary| {
-        let [disabled, pending, held_back] = counts(item);
-        let mut value = json!(item);
-        value["disabledInstanceCount"] = json!(disabled);
-        value["pendingInstanceCount"] = json!(pending);
-        value["heldBackInstanceCount"] = json!(held_back);
-        value["uncheckedInstanceCount"] = json!(unchecked(item));
-        value
-    };
-    let mut columns = vec!["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"];
-    if items.iter().map(counts).any(|[_, pending, held_back]| pending.max(held_back) > Some(0)) {
-        columns.extend(["PENDING", "HELD-BACK"]);
-    }
-    let width = columns.len();
-    let has_unchecked = items.iter().any(|item| unchecked(item) > Some(0));
-    columns.extend(has_unchecked.then_some("UNCHECKED"));
-    let cell = |count: Option<usize>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
-    let to_row = |item: &NacosServiceSummary| {
-        let total = item.ip_count.to_string();
-        let healthy = item.healthy_instance_count.to_string();
-        let mut row = vec![item.group_name.clone(), item.name.clone(), total, healthy];
-        row.extend(counts(item).map(cell));
-        row.truncate(width);
-        row.extend(has_unchecked.then(|| cell(unchecked(item))));
-        row
-    };
-    output.table(&items.iter().map(to_json).collect::<Value>(), &columns, items.iter().map(to_row))
-}
-
-/// Counts the instances whose check gives no verdict, and which therefore keep their last health.
-fn unchecked_instances(service: &ServiceSummary) -> usize {
-    service.concerns.iter().filter(|one| one.kind == ConcernKind::Unchecked).map(|one| one.instances).sum()
-}
-
-/// Returns the counts of each service that Nacos's list lacks.
-async fn health_summaries(
-    scope: &ScopeArgs,
-    namespace: &str,
-) -> Result<HashMap<ServiceKey, ServiceSummary>, Failure> {
-    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), ..Default::default() };
-    let services = scope.server.call(&request).await?.data.services;
-    Ok(services.into_iter().map(|one| (one.name.0.clone(), one)).collect())
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {

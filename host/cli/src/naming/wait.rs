@@ -109,7 +109,7 @@ async fn poll(target: &InstanceArgs, client: &ServiceClient<'_>) -> Result<Progr
 /// Describes the last verdict, which the node requests from the probing member. `None` without a check.
 async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Option<String> {
     let (ip, port) = target.address.clone();
-    let request = ExplainInstance { service: client.service(), ip, port, aggregation: None };
+    let request = ExplainInstance { service: client.service(), ip, port, aggregation: None, refresh: None };
     let explanation = match timeout(REQUEST_TIMEOUT, client.server.call(&request)).await {
         Ok(Ok(response)) => response.data,
         Ok(Err(failure)) => return Some(format!("not known: {failure}")),

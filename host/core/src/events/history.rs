@@ -5,6 +5,7 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
+use super::lapses::{Lapses, ServiceStates, SharedLapses};
 use super::losses::Losses;
 use super::outage::{InstanceAddress, Outage};
 use super::reasons::Reason;
@@ -113,6 +114,7 @@ pub struct HealthHistory {
     next_sequence: u64,
     members: BTreeMap<Box<str>, MemberHistory>,
     losses: Losses,
+    pub(super) lapses: Lapses,
 }
 
 impl HealthHistory {
@@ -130,6 +132,7 @@ impl HealthHistory {
         self.recorded_since.iter_mut().for_each(shift);
         self.log.values_mut().for_each(|transition| shift(&mut transition.at));
         self.losses.shift(offset);
+        self.lapses.shift(offset);
         for member in self.members.values_mut() {
             member.track.shift(offset);
             member.transitions.iter_mut().for_each(|(at, _)| shift(at));
@@ -208,6 +211,35 @@ impl HealthHistory {
         self.losses.expire(now);
     }
 
+    /// Returns what decides the states of services `now`. `is_current` is that of this member's fitness.
+    pub fn states(&self, now: Millis, is_current: bool) -> ServiceStates {
+        self.lapses.states(now, is_current)
+    }
+
+    /// Returns the newest lapses, for a member that has missed their start.
+    pub fn share_lapses(&self) -> SharedLapses {
+        self.lapses.share()
+    }
+
+    /// Takes the lapses of another member. Returns the services that need a
+    /// [review](super::ServiceTracker::review) now.
+    pub fn adopt_lapses(&mut self, shared: SharedLapses) -> Vec<ServiceKey> {
+        self.lapses.adopt(shared)
+    }
+
+    /// Follows the row of a namespace. The services of a deleted one are not down, also while they stop.
+    pub fn follow_namespace(&mut self, now: Millis, namespace: &str, exists: bool) {
+        if exists {
+            return self.lapses.create_namespace(namespace);
+        }
+        self.lapses.delete_namespace(now, namespace);
+        self.losses.forget_namespace(namespace);
+    }
+
+    pub(super) fn forget_losses(&mut self, service: &ServiceKey) {
+        self.losses.forget_service(self.service_key(service));
+    }
+
     /// Returns the instances that were lost, and not replaced afterwards.
     pub fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
         self.losses.iter()
@@ -233,12 +265,12 @@ impl HealthHistory {
         outage
     }
 
-    /// Records that an instance was added or enabled.
+    /// Records that an instance was added, or has entered service.
     pub(super) fn arrive(&mut self, now: Millis, service: &ServiceKey, new: &Instance, is_founder: bool) {
         self.losses.arrive(now, self.service_key(service), self.instance_key(service, new), is_founder);
     }
 
-    /// Records that an enabled instance was `lost`, or else deregistered or disabled.
+    /// Records that an instance in service was `lost`, or else has left service in order.
     pub(super) fn depart(&mut self, now: Millis, service: &ServiceKey, old: &Instance, lost: Option<Cause>) {
         let service_key = self.service_key(service);
         let key = self.instance_key(service, old);
@@ -247,6 +279,7 @@ impl HealthHistory {
         if is_replaced && may_undo {
             return;
         }
+        let lost = lost.filter(|_| !self.lapses.is_deleted(service));
         let Some(cause) = lost else { return self.losses.vacate(now, service_key) };
         let mut outage = Outage { is_lost: true, is_replaced, ..self.outage(now, service, old) };
         // It counts only where no deployment explains it.

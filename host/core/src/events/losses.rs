@@ -6,12 +6,13 @@
 //! history.
 
 use super::outage::Outage;
+use crate::naming::OUTAGE_MEMORY;
 use crate::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Time after which a loss that was not replaced is forgotten.
-pub const LOSS_LIFETIME: Millis = Millis::from_secs(3_600);
+pub const LOSS_LIFETIME: Millis = OUTAGE_MEMORY;
 /// Instances that arrive within this time of each other start together; neither replaces the other.
 pub(super) const MIN_REPLACED_AGE: Millis = Millis::from_secs(30);
 /// Time for which an arrival or a deregistration waits for its counterpart.
@@ -137,6 +138,21 @@ impl Losses {
         self.all.insert((service, self.next_sequence), Loss { at: now, instance, outage: Arc::new(outage) });
         self.sequences.insert(instance, self.next_sequence);
         self.next_sequence += 1;
+    }
+
+    /// Forgets the losses of a service.
+    pub(super) fn forget_service(&mut self, service: u64) {
+        while let Some((&key, _)) = self.all.range((service, 0)..=(service, u64::MAX)).next() {
+            self.remove(key);
+        }
+    }
+
+    /// Forgets the losses in a namespace.
+    pub(super) fn forget_namespace(&mut self, namespace: &str) {
+        let inside = self.all.iter().filter(|(_, loss)| loss.outage.service.namespace() == namespace);
+        for key in inside.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.remove(key);
+        }
     }
 
     pub(super) fn expire(&mut self, now: Millis) {

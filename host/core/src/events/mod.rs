@@ -10,6 +10,7 @@ mod examples;
 mod filter;
 mod history;
 mod kind;
+mod lapses;
 mod losses;
 mod outage;
 mod primaries;
@@ -25,6 +26,7 @@ pub use event::{Event, InstanceEvent, PluginEvent, ProposalLocation, ReleaseNote
 pub use filter::EventFilter;
 pub use history::{HealthHistory, MAX_SERVICE_TRANSITIONS, Transition};
 pub use kind::EventKind;
+pub use lapses::{ServiceStates, SharedLapses};
 pub use losses::LOSS_LIFETIME;
 pub use outage::{InstanceAddress, Outage};
 pub use reasons::{CheckReasons, Reason};

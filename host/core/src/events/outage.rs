@@ -1,9 +1,9 @@
 //! One instance that is unhealthy or lost.
 
 use super::reasons::Reason;
-use crate::check_state::CheckState;
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance, Metadata};
+use crate::instance_health::Health;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ impl From<&Instance> for InstanceAddress {
     }
 }
 
-/// An enabled instance that is unhealthy, or was lost.
+/// An instance in service that is unhealthy, or was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     /// Its service.
@@ -57,9 +57,9 @@ pub struct Outage {
 impl Outage {
     /// Describes an unhealthy instance as far as its state tells.
     pub(super) fn new(service: &ServiceKey, instance: &Instance, since: Millis) -> Self {
-        let cause = match instance.check_state() {
-            Some(CheckState::Failing) => Cause::Check,
-            _ if instance.ephemeral => Cause::Heartbeat,
+        let cause = match instance.health() {
+            Health::ReportedDown if instance.ephemeral => Cause::Heartbeat,
+            Health::Failing | Health::Standby => Cause::Check,
             _ => Cause::Request,
         };
         Self {

@@ -3,17 +3,21 @@
 use super::event::{Event, InstanceEvent, Subject};
 use super::history::{HealthHistory, Transition};
 use super::kind::EventKind;
+use super::lapses::Sighting;
 use super::losses::MIN_REPLACED_AGE;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
-use crate::check_state::CheckState;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
-use crate::naming::{InstanceList, ServiceSnapshot};
+use crate::instance_health::Health;
+use crate::naming::{HealthCounts, InstanceList, ServiceSnapshot, ServiceState};
 use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The interval at which lapses are checked for the end of their grace.
+const REVIEW_INTERVAL: Millis = Millis::from_secs(1);
 
 /// The changes to a service since it was last observed.
 #[derive(Clone, Debug, Default)]
@@ -24,9 +28,10 @@ pub struct ServiceUpdate {
     pub lost: Vec<(Arc<Instance>, Cause)>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     counts: Counts,
+    health: HealthCounts,
     /// The time since which the number of healthy instances is the same.
     since: Millis,
     /// When the service got its first instance; 0 if that was not observed.
@@ -38,6 +43,9 @@ struct Tally {
 pub struct ServiceTracker {
     services: ServiceMap<(Arc<ServiceSnapshot>, Tally)>,
     primaries: PrimaryTracker,
+    /// Whether this member's data is not current, so that it opens no lapse and reports no service.
+    is_behind: bool,
+    reviewed_at: Millis,
 }
 
 impl ServiceTracker {
@@ -49,12 +57,63 @@ impl ServiceTracker {
             track.has_failed = !instance.healthy;
         }
         let counts = Counts::of(&snapshot.instances);
-        let track = history.service_mut(&snapshot.key);
-        track.start(now, counts.state());
-        track.has_failed = counts.state() == HealthState::Unhealthy;
-        self.primaries.observe(now, &snapshot.key, Some(&snapshot));
-        let tally = Tally { counts, since: now, founded_at: Millis(0) };
-        self.services.insert(snapshot.key.clone(), (snapshot, tally));
+        let health = HealthCounts::of(&snapshot.instances);
+        let key = snapshot.key.clone();
+        self.primaries.observe(now, &key, Some(&snapshot));
+        self.services
+            .insert(key.clone(), (snapshot, Tally { counts, health, since: now, founded_at: Millis(0) }));
+        self.review(now, &key, history);
+        let track = history.service_mut(&key);
+        track.start(now, track.state());
+    }
+
+    /// Returns whether this member's data was last recorded as current.
+    pub const fn is_current(&self) -> bool {
+        !self.is_behind
+    }
+
+    /// Records whether this member's data is current. If it has just become so, returns the services that
+    /// need a [review](Self::review).
+    pub fn set_current(&mut self, is_current: bool) -> Vec<ServiceKey> {
+        let was_behind = std::mem::replace(&mut self.is_behind, !is_current);
+        if !was_behind || !is_current {
+            return Vec::new();
+        }
+        let lacking = self.services.iter().filter(|(_, (_, tally))| tally.health.working == 0);
+        lacking.map(|(service, _)| service.clone()).collect()
+    }
+
+    /// Forgets old lapses, and returns the services that need a [review](Self::review) because their grace
+    /// has ended.
+    pub fn take_overdue(&mut self, now: Millis, history: &mut HealthHistory) -> Vec<ServiceKey> {
+        // The date may have been set back.
+        if (self.reviewed_at..self.reviewed_at + REVIEW_INTERVAL).contains(&now) {
+            return Vec::new();
+        }
+        history.lapses.expire(now);
+        history.lapses.overdue(std::mem::replace(&mut self.reviewed_at, now), now)
+    }
+
+    /// Decides the state of a service that has not changed, and returns the events.
+    /// If this opens a lapse, its start is not known, so the service gets the grace of a new one.
+    pub fn review(&mut self, now: Millis, service: &ServiceKey, history: &mut HealthHistory) -> Vec<Event> {
+        let (snapshot, tally) =
+            self.services.get(service).map(|(snapshot, tally)| (snapshot, *tally)).unzip();
+        let tally = tally.unwrap_or_default();
+        let mut pass = Pass::new(now, service, tally.counts, tally, history);
+        pass.update_service(Sighting {
+            counts: tally.health,
+            had_instances: false,
+            has_lost: false,
+            may_be_empty_by: snapshot.and_then(|snapshot| snapshot.may_be_empty_by()),
+            is_ephemeral: snapshot.map(|snapshot| snapshot.ephemeral),
+            is_current: !self.is_behind,
+        });
+        let events = pass.events;
+        if snapshot.is_none() {
+            history.remove_service(now, service);
+        }
+        events
     }
 
     /// Records a later state, and returns the events. `check_reason` returns the verdict that caused the
@@ -69,41 +128,33 @@ impl ServiceTracker {
         let (old, before) = self.services.remove(service).unzip();
         let old = old.as_deref();
         let new = update.snapshot.as_deref();
-        let Tally { counts: before, since, founded_at } =
-            before.unwrap_or(Tally { counts: Counts::default(), since: now, founded_at: now });
+        let before = before.unwrap_or(Tally { since: now, founded_at: now, ..Tally::default() });
         let empty = InstanceList::default();
         let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
         let differences = old_list.diff(new_list);
         let removed = Counts::of(differences.iter().filter_map(|(old, _)| *old));
         let added = Counts::of(differences.iter().filter_map(|(_, new)| *new));
         let counts = Counts {
-            healthy: before.healthy + added.healthy - removed.healthy,
-            total: before.total + added.total - removed.total,
+            healthy: before.counts.healthy + added.healthy - removed.healthy,
+            total: before.counts.total + added.total - removed.total,
         };
+        let mut health = before.health;
+        differences.iter().for_each(|(old, new)| health.replace(*old, *new));
         let lost: BTreeMap<_, _> =
             update.lost.iter().map(|(lost, cause)| (lost.sort_key(), *cause)).collect();
-        let founded_at = if old_list.is_empty() { now } else { founded_at };
-        let is_enabled = |side: &Option<&Arc<Instance>>| side.is_some_and(|instance| instance.enabled);
+        let founded_at = if old_list.is_empty() { now } else { before.founded_at };
+        let is_in_service =
+            |side: &Option<&Arc<Instance>>| side.is_some_and(|instance| instance.is_in_service());
         // Departures come first, so that an arrival replaces them rather than an earlier loss.
-        for (old, new) in differences.iter().filter(|(old, new)| is_enabled(old) && !is_enabled(new)) {
+        for (old, new) in differences.iter().filter(|(old, new)| is_in_service(old) && !is_in_service(new)) {
             let Some(old) = old else { continue };
             history.depart(now, service, old, lost.get(&old.sort_key()).copied().filter(|_| new.is_none()));
         }
-        let arrivals = differences.iter().filter(|(old, new)| !is_enabled(old) && is_enabled(new));
+        let arrivals = differences.iter().filter(|(old, new)| !is_in_service(old) && is_in_service(new));
         for new in arrivals.filter_map(|(_, new)| *new) {
             history.arrive(now, service, new, now.since(founded_at) < MIN_REPLACED_AGE);
         }
-        let mut pass = Pass {
-            now,
-            service,
-            counts,
-            before: (before.healthy, now.since(since)),
-            history,
-            events: Vec::new(),
-            last: [None, None],
-            lost: None,
-            has_new_pass: false,
-        };
+        let mut pass = Pass::new(now, service, counts, before, history);
         for difference in &differences {
             match *difference {
                 (Some(old), Some(new)) => pass.update(old, new, &mut check_reason),
@@ -112,10 +163,14 @@ impl ServiceTracker {
                 (None, None) => {}
             }
         }
-        if !differences.is_empty() {
-            let mut changed = differences.iter().filter_map(|(_, new)| *new);
-            pass.update_service(before, changed.any(|one| one.enabled && is_confirmed(one)));
-        }
+        pass.update_service(Sighting {
+            counts: health,
+            had_instances: !before.health.is_empty(),
+            has_lost: pass.lost.is_some(),
+            may_be_empty_by: new.or(old).and_then(ServiceSnapshot::may_be_empty_by),
+            is_ephemeral: new.or(old).map(|snapshot| snapshot.ephemeral),
+            is_current: !self.is_behind,
+        });
         let [old_metadata, new_metadata] =
             [old, new].map(|side| side.and_then(|snapshot| snapshot.metadata.as_ref()));
         if old_metadata != new_metadata || (differences.is_empty() && old.is_some() != new.is_some()) {
@@ -123,8 +178,8 @@ impl ServiceTracker {
         }
         let mut events = pass.events;
         events.extend(self.primaries.observe(now, service, new));
-        let since = if counts.healthy == before.healthy { since } else { now };
-        let tally = Tally { counts, since, founded_at };
+        let since = if counts.healthy == before.counts.healthy { before.since } else { now };
+        let tally = Tally { counts, health, since, founded_at };
         match &update.snapshot {
             Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), tally)),
             None => history.remove_service(now, service),
@@ -145,7 +200,7 @@ struct Pass<'a> {
     events: Vec<Event>,
     /// The causes of the last failure and the last recovery of an enabled instance.
     last: [Option<(Cause, Option<Reason>)>; 2],
-    /// Why an enabled instance was removed without a deregistration, if one was.
+    /// Why an instance in service was removed without a deregistration, if one was.
     lost: Option<Cause>,
     /// Whether an instance has passed after it was pending.
     has_new_pass: bool,
@@ -153,10 +208,30 @@ struct Pass<'a> {
 
 /// Returns whether an instance shows that an outage is over. A checked one does so only through a pass.
 fn is_confirmed(instance: &Instance) -> bool {
-    instance.healthy && instance.check_state() != Some(CheckState::Pending)
+    instance.health() == Health::Working
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    fn new(
+        now: Millis,
+        service: &'a ServiceKey,
+        counts: Counts,
+        before: Tally,
+        history: &'a mut HealthHistory,
+    ) -> Self {
+        Self {
+            now,
+            service,
+            counts,
+            before: (before.counts.healthy, now.since(before.since)),
+            history,
+            events: Vec::new(),
+            last: [None, None],
+            lost: None,
+            has_new_pass: false,
+        }
+    }
+
     fn add(&mut self, instance: &Arc<Instance>) {
         self.push(EventKind::InstanceAdded, self.subject(instance));
         let track = self.history.instance_mut(self.service, instance);
@@ -183,6 +258,9 @@ impl Pass<'_> {
                 None => Cause::Request,
             };
             self.set_health(new, new.healthy, cause, reason);
+        } else if HealthState::of(old) != HealthState::of(new) {
+            // The role of a replica is committed apart from its failure.
+            self.history.instance_mut(self.service, new).set(self.now, HealthState::of(new));
         } else if is_confirmed(new) && !is_confirmed(old) {
             self.has_new_pass = true;
             if self.history.instance_mut(self.service, new).has_failed {
@@ -206,7 +284,7 @@ impl Pass<'_> {
             Some(cause) => self.log(Some(instance), HealthState::Unknown, cause, None),
             None => {}
         }
-        self.lost = self.lost.or(lost.filter(|_| instance.enabled));
+        self.lost = self.lost.or(lost.filter(|_| instance.is_in_service()));
         self.history.remove_instance(self.now, self.service, instance);
         let cause = lost.or(Some(Cause::Request));
         self.push(EventKind::InstanceRemoved, InstanceEvent { cause, ..self.subject(instance) });
@@ -218,43 +296,61 @@ impl Pass<'_> {
             false => (EventKind::InstanceUnhealthy, HealthState::Unhealthy),
         };
         let track = self.history.instance_mut(self.service, instance);
-        track.set(self.now, state);
+        track.set(self.now, if healthy == instance.healthy { HealthState::of(instance) } else { state });
         track.has_failed = !healthy;
         track.has_never_worked = false;
         self.log(Some(instance), state, cause, reason.clone());
-        if instance.enabled {
+        // A primary that becomes a replica is no failure of its service.
+        if instance.is_in_service() && instance.health() != Health::Standby {
             self.last[usize::from(healthy)] = Some((cause, reason.clone()));
         }
         self.push(kind, InstanceEvent { cause: Some(cause), reason, ..self.subject(instance) });
     }
 
-    fn update_service(&mut self, before: Counts, has_confirmed_instance: bool) {
-        let at = self.now;
-        let counts = self.counts;
-        let [failure, recovery] = std::mem::take(&mut self.last);
+    /// Follows the state of the service in its lapse, its track and its events.
+    fn update_service(&mut self, seen: Sighting) {
+        let now = self.now;
+        if self.history.lapses.follow(now, self.service, seen) {
+            self.history.forget_losses(self.service);
+        }
+        let lapses = &mut self.history.lapses;
+        let state = |is_subscribed, is_current| {
+            lapses.state(now, self.service, seen.counts, is_subscribed, is_current)
+        };
+        // Every last instance is an event, but an orderly stop leaves no mark in the history.
+        let is_down = state(true, seen.is_current) == ServiceState::Down;
+        let recorded = HealthState::of_service(state(false, true));
+        let mut lapse = lapses.get_mut(self.service);
+        let was_reported = lapse.as_deref().map(|lapse| lapse.is_reported);
+        lapse.iter_mut().for_each(|lapse| lapse.is_reported |= is_down);
+        self.record_state(recorded);
+
         let track = self.history.service_mut(self.service);
-        let is_down = !track.has_failed && counts.healthy == 0 && (before.healthy > 0 || failure.is_some());
-        let is_up = track.has_failed && has_confirmed_instance;
-        track.has_failed = is_down || (track.has_failed && !is_up);
-        let is_unhealthy = if counts.total == 0 { self.lost.is_some() } else { track.has_failed };
-        let state = if is_unhealthy { HealthState::Unhealthy } else { counts.state() };
-        let is_first = track.since().is_none();
-        if failure.is_some() && state == HealthState::Healthy {
-            // An instance was lost, and the remaining ones are healthy.
-            track.set(at, HealthState::Degraded);
-        }
-        let has_changed = track.set(at, state);
-        if has_changed && !is_first && failure.is_none() && recovery.is_none() {
-            self.log(None, state, self.lost.unwrap_or(Cause::Request), None);
-        }
-        let (kind, last) = match (is_down, is_up) {
+        let has_gone_down = is_down && !was_reported.unwrap_or(track.has_failed);
+        let has_recovered = track.has_failed && seen.counts.working > 0;
+        track.has_failed = (track.has_failed || is_down || was_reported == Some(true)) && !has_recovered;
+        let [failure, recovery] = std::mem::take(&mut self.last);
+        let (kind, last) = match (has_gone_down, has_recovered) {
             (true, _) => (EventKind::ServiceDown, failure),
             (_, true) => (EventKind::ServiceUp, recovery),
             _ => return,
         };
-        let (cause, reason) =
-            last.unwrap_or((if self.has_new_pass { Cause::Check } else { Cause::Request }, None));
+        let is_by_check = self.has_new_pass || (has_gone_down && seen.counts.starting > 0);
+        let (cause, reason) = last.unwrap_or((if is_by_check { Cause::Check } else { Cause::Request }, None));
         self.push_service(kind, Some(cause), reason);
+    }
+
+    fn record_state(&mut self, state: HealthState) {
+        let [has_failure, has_recovery] = self.last.each_ref().map(Option::is_some);
+        let track = self.history.service_mut(self.service);
+        let is_first = track.since().is_none();
+        if has_failure && state == HealthState::Healthy {
+            // An instance was lost, and the remaining ones are healthy.
+            track.set(self.now, HealthState::Degraded);
+        }
+        if track.set(self.now, state) && !is_first && !has_failure && !has_recovery {
+            self.log(None, state, self.lost.unwrap_or(Cause::Request), None);
+        }
     }
 
     fn log(&mut self, instance: Option<&Instance>, state: HealthState, cause: Cause, reason: Option<Reason>) {

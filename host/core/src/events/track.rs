@@ -1,6 +1,8 @@
 //! 24 hours of one subject's health in 32 bytes.
 
 use crate::instance::Instance;
+use crate::instance_health::Health;
+use crate::naming::ServiceState;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -30,8 +32,22 @@ pub enum HealthState {
 }
 
 impl HealthState {
-    pub(super) const fn of(instance: &Instance) -> Self {
-        if instance.healthy { Self::Healthy } else { Self::Unhealthy }
+    pub(super) fn of(instance: &Instance) -> Self {
+        match instance.health() {
+            Health::Standby => Self::Unknown,
+            Health::ReportedDown | Health::Failing => Self::Unhealthy,
+            Health::Blind | Health::Starting { .. } | Health::Pending | Health::Working => Self::Healthy,
+        }
+    }
+
+    /// Returns what the history records for a service in this state.
+    pub const fn of_service(state: ServiceState) -> Self {
+        match state {
+            ServiceState::Working => Self::Healthy,
+            ServiceState::Degraded => Self::Degraded,
+            ServiceState::Down => Self::Unhealthy,
+            ServiceState::Starting | ServiceState::Idle | ServiceState::Unknown => Self::Unknown,
+        }
     }
 
     const fn bar(self) -> u128 {
@@ -43,7 +59,7 @@ impl HealthState {
     }
 }
 
-/// The enabled instances of a service, without those that are [starting](Instance::is_starting).
+/// The enabled instances of a service, without those that are [starting](Health::Starting).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Those that are healthy.
@@ -56,20 +72,12 @@ impl Counts {
     /// Counts `instances`.
     pub fn of<'a>(instances: impl IntoIterator<Item = &'a std::sync::Arc<Instance>>) -> Self {
         let mut counts = Self::default();
-        for instance in instances.into_iter().filter(|instance| instance.enabled && !instance.is_starting()) {
+        let is_counted = |one: &Instance| one.enabled && !matches!(one.health(), Health::Starting { .. });
+        for instance in instances.into_iter().filter(|instance| is_counted(instance)) {
             counts.total += 1;
             counts.healthy += u32::from(instance.healthy);
         }
         counts
-    }
-
-    pub(super) const fn state(self) -> HealthState {
-        match self {
-            Self { total: 0, .. } => HealthState::Unknown,
-            Self { healthy: 0, .. } => HealthState::Unhealthy,
-            Self { healthy, total } if healthy < total => HealthState::Degraded,
-            Self { .. } => HealthState::Healthy,
-        }
     }
 }
 

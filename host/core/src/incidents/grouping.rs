@@ -10,6 +10,7 @@ use crate::cluster::owner::hash;
 use crate::events::Outage;
 use crate::ids::{ServiceKey, ServiceKeySet, ServiceMap};
 use crate::instance::Cause;
+use crate::naming::ServiceState;
 use crate::time::Millis;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,8 @@ const MAX_PARTS: usize = 8;
 /// The incidents that one reader sees.
 #[derive(Debug, Default)]
 pub struct Grouping {
-    /// Largest first, each with all its services. Their preceding changes have yet to be searched.
+    /// Those with a service that is down come first, then the largest. Each has all its services.
+    /// Their preceding changes have yet to be searched.
     pub incidents: Vec<(Incident, BTreeSet<ServiceKey>)>,
     /// The ids of each service's incidents.
     pub ids: ServiceMap<Vec<String>>,
@@ -51,7 +53,7 @@ pub fn group(situation: &Situation, is_visible: impl Fn(&ServiceKey) -> bool) ->
     let waves = outages.chunk_by(|a, b| b.since.since(a.since) <= MAX_GAP);
     let parts = join_within_services(waves.flat_map(|wave| grouper.split(wave)));
     let mut incidents: Vec<_> = parts.iter().filter_map(|part| grouper.describe(part)).collect();
-    incidents.sort_by_key(|(one, _)| Reverse((one.instances, one.services_down, one.since)));
+    incidents.sort_by_key(|(one, _)| Reverse((one.services_down, one.instances, one.since)));
     let mut ids = ServiceMap::<Vec<String>>::default();
     for (incident, services) in &incidents {
         services.iter().for_each(|key| ids.entry(key.clone()).or_default().push(incident.id.clone()));
@@ -108,7 +110,7 @@ impl<'a> Grouper<'a> {
     /// Leaves out flapping instances, each of whose failures would be a new incident, while another works.
     fn steady_outages(&self, service: &'a ServiceSituation) -> impl Iterator<Item = &'a Outage> {
         let outages = service.outages.iter();
-        let is_down = self.baseline.working(&service.snapshot.key) == 0;
+        let is_down = service.state == ServiceState::Down;
         outages.filter(move |one| {
             is_down || self.has_lasted(one) || !service.flapping.contains_key(&one.address)
         })
@@ -155,16 +157,23 @@ impl<'a> Grouper<'a> {
         let name = format!("{key} {}:{}:{}", address.ip, address.port, address.cluster);
         let mut counts = BTreeMap::<&ServiceKey, usize>::new();
         outages.iter().for_each(|outage| *counts.entry(&outage.service).or_default() += 1);
-        let mut services: Vec<_> =
-            counts.iter().map(|(key, down)| (self.baseline.working(key), Reverse(*down), *key)).collect();
+        let state = |key| self.situation.services.get(key).map_or(ServiceState::Unknown, |one| one.state);
+        let rank = |(&key, &down): (&&'a ServiceKey, &usize)| {
+            let is_up = state(key) != ServiceState::Down;
+            (is_up, if is_up { self.baseline.working(key) } else { 0 }, Reverse(down), key)
+        };
+        let mut services: Vec<_> = counts.iter().map(rank).collect();
         services.sort();
-        let listed = services.iter().take(MAX_LISTED).map(|&(healthy, Reverse(down), key)| AffectedService {
-            namespace_id: key.namespace().to_owned(),
-            group_name: key.group().to_owned(),
-            service_name: key.name().to_owned(),
-            down,
-            healthy,
-        });
+        let listed =
+            services.iter().take(MAX_LISTED).map(|&(_, healthy, Reverse(down), key)| AffectedService {
+                namespace_id: key.namespace().to_owned(),
+                group_name: key.group().to_owned(),
+                service_name: key.name().to_owned(),
+                state: Some(state(key)),
+                empty: self.situation.services.get(key).is_none_or(|one| one.snapshot.is_out_of_service()),
+                down,
+                healthy,
+            });
         let keys = counts.into_keys().cloned().collect();
         let incident = Incident {
             id: format!("{:016x}", hash(name.as_bytes())),
@@ -176,7 +185,7 @@ impl<'a> Grouper<'a> {
             lost: outages.iter().filter(|outage| outage.is_lost).count(),
             services: listed.collect(),
             service_count: services.len(),
-            services_down: services.iter().filter(|(healthy, ..)| *healthy == 0).count(),
+            services_down: services.iter().filter(|(is_up, ..)| !is_up).count(),
             common: self.baseline.common_traits(outages),
             causes: count_causes(outages.iter().copied()),
             consumers: self.consumers(&keys),

@@ -3,6 +3,7 @@
 use super::changes::ChangeSearch;
 use crate::events::{Outage, Reason};
 use crate::instance::Cause;
+use crate::naming::ServiceState;
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,7 @@ pub struct Incident {
     pub services: Vec<AffectedService>,
     /// Including those that are not listed.
     pub service_count: usize,
-    /// The services without a healthy instance.
+    /// The services that are down.
     pub services_down: usize,
     /// The traits that set its instances apart from the working ones.
     pub common: CommonTraits,
@@ -60,6 +61,12 @@ pub struct AffectedService {
     pub group_name: String,
     /// Its name. A service that has lost all instances may no longer exist.
     pub service_name: String,
+    /// Its state. Release 0.7.0 does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<ServiceState>,
+    /// Whether it has no enabled instance with a positive weight.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub empty: bool,
     /// Its instances in this incident.
     pub down: usize,
     /// Its working instances.

@@ -3,11 +3,12 @@
 use super::flapping::flapping_instances;
 use crate::audit::{AuditEntry, instance_resource};
 use crate::concern::Concern;
-use crate::events::{HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason};
-use crate::facts::{KEY_REJECTED_ROLE, PRIMARY, UNKNOWN_ROLE};
+use crate::events::{
+    HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason, ServiceStates, SharedLapses,
+};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
-use crate::naming::{ServiceSnapshot, SubscribedApplications};
+use crate::naming::{ServiceSnapshot, ServiceState, SubscribedApplications};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
@@ -35,8 +36,10 @@ pub struct Situation {
 /// The troubles of one service.
 #[derive(Debug)]
 pub struct ServiceSituation {
-    /// Its current state.
+    /// Its current instances.
     pub snapshot: Arc<ServiceSnapshot>,
+    /// `Unknown` unless it has failures or losses, and [`Situation::decide_states`] has run.
+    pub state: ServiceState,
     /// Sorted by address.
     pub outages: Vec<Outage>,
     /// The losses that an earlier arrival seems to replace. They are not among `outages`.
@@ -56,6 +59,9 @@ pub struct Recollection {
     is_partial: bool,
     outages: Vec<Outage>,
     flapping: Vec<(ServiceKey, InstanceAddress, Concern)>,
+    /// Only on request. Release 0.7.0 has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lapses: Option<SharedLapses>,
 }
 
 /// The latest entry of the health log for each instance; `None` if it is a recovery.
@@ -77,6 +83,7 @@ impl ServiceSituation {
     fn new(snapshot: Arc<ServiceSnapshot>) -> Self {
         Self {
             snapshot,
+            state: ServiceState::Unknown,
             outages: Vec::new(),
             replaced: Vec::new(),
             flapping: BTreeMap::new(),
@@ -98,7 +105,7 @@ impl ServiceSituation {
     }
 
     pub(super) fn working(&self) -> impl Iterator<Item = &Arc<Instance>> {
-        self.snapshot.instances.iter().filter(|one| one.enabled && one.healthy && !one.is_starting())
+        self.snapshot.instances.iter().filter(|one| one.is_in_service() && one.health().is_presumed_working())
     }
 
     fn listed(&self, address: &InstanceAddress) -> Option<&Arc<Instance>> {
@@ -111,7 +118,8 @@ impl ServiceSituation {
 
     fn read_failures<H: Deref<Target = HealthHistory>>(&mut self, now: Millis, history: &impl Fn() -> H) {
         let key = &self.snapshot.key;
-        let failing = self.snapshot.instances.iter().filter(|one| one.enabled && !one.healthy);
+        let failing =
+            self.snapshot.instances.iter().filter(|one| one.is_in_service() && one.health().is_failure());
         self.outages = failing.map(|instance| history().outage(now, key, instance)).collect();
         if self.outages.is_empty() {
             return;
@@ -121,21 +129,6 @@ impl ServiceSituation {
                 transition.explain(&mut self.outages[index]);
             }
         }
-        self.drop_standbys();
-    }
-
-    /// A replica is unhealthy by design. It counts only if nothing else explains why no instance works.
-    fn drop_standbys(&mut self) {
-        let mut outages = std::mem::take(&mut self.outages);
-        let is_standby = |one: &Outage| {
-            let role = self.listed(&one.address).and_then(|it| it.metadata.get(KEY_REJECTED_ROLE));
-            // A primary that has failed has a rejected role too.
-            role.is_some_and(|role| role != UNKNOWN_ROLE && role != PRIMARY)
-        };
-        if self.working().next().is_some() || !outages.iter().all(is_standby) {
-            outages.retain(|outage| !is_standby(outage));
-        }
-        self.outages = outages;
     }
 
     fn add_replaced(&mut self, mut losses: Vec<Outage>) {
@@ -179,6 +172,13 @@ impl Situation {
         situation
     }
 
+    /// Decides the state of each service that can be part of an incident. Call it after the last merge.
+    pub fn decide_states(&mut self, states: &ServiceStates, is_subscribed: impl Fn(&ServiceKey) -> bool) {
+        for (key, service) in self.services.iter_mut().filter(|(_, one)| one.has_failures_or_losses()) {
+            service.state = states.of(&service.snapshot, is_subscribed(key));
+        }
+    }
+
     /// Returns all outages.
     pub fn outages(&self) -> impl Iterator<Item = &Outage> {
         self.services.values().flat_map(|service| &service.outages)
@@ -204,6 +204,7 @@ impl Situation {
             is_partial: self.is_partial || outages.get(MAX_RECALLED).is_some_and(|outage| outage.is_lost),
             outages: outages.into_iter().chain(replaced).take(MAX_RECALLED).cloned().collect(),
             flapping: flapping.take(MAX_RECALLED).collect(),
+            lapses: None,
         }
     }
 
@@ -257,7 +258,6 @@ impl Situation {
             }
             service.outages.extend(losses);
             service.outages.sort_by(|a, b| a.address.cmp(&b.address));
-            service.drop_standbys();
             service.add_replaced(replaced);
         }
     }

@@ -214,7 +214,10 @@ impl Night {
     }
 
     fn situation(&self) -> Situation {
-        Situation::observe(self.now, (0..SERVICES).map(|service| self.snapshot(service)), || &self.history)
+        let snapshots = (0..SERVICES).map(|service| self.snapshot(service));
+        let mut situation = Situation::observe(self.now, snapshots, || &self.history);
+        situation.decide_states(&self.history.states(self.now, true), |_| false);
+        situation
     }
 
     fn incidents(&self) -> Vec<Incident> {
@@ -391,6 +394,7 @@ fn restarted_member_learns_the_past_from_another_or_from_the_health_log() {
 
     let mut merged = night.situation();
     merged.merge(other.recall(night.now));
+    merged.decide_states(&night.history.states(night.now, true), |_| false);
     assert_eq!(incidents(&merged), incidents(&other));
 
     let mut log = LoggedFailures::default();
@@ -491,6 +495,31 @@ fn earlier_stray_failure_does_not_hide_a_publish() {
 }
 
 #[test]
+fn changes_of_other_namespaces_and_services_are_not_listed() {
+    let change = |seconds, kind, namespace: &str, name: &str| PrecedingChange {
+        at: Millis::from_secs(seconds),
+        kind,
+        namespace_id: namespace.into(),
+        group_name: "G".into(),
+        name: name.into(),
+        host: None,
+        author: None,
+    };
+    let changes = vec![
+        change(1_010, ChangeKind::ConfigPublished, "prod", "db.yaml"),
+        change(995, ChangeKind::CheckChanged, "prod", "orders"),
+        change(990, ChangeKind::ConfigPublished, "prod", "db.yaml"),
+        change(999, ChangeKind::ConfigPublished, "sales", "db.yaml"),
+        change(999, ChangeKind::CheckChanged, "prod", "carts"),
+    ];
+    let expected = ChangeSearch { changes: changes[..3].to_vec(), count: 3, complete: true };
+    let history = ChangeHistory { changes, gaps: Vec::new() };
+    let failures = Millis::from_secs(1_000)..=Millis::from_secs(1_020);
+    let services = [ServiceKey::new("prod", "G", "orders")].into();
+    assert_eq!(history.before(failures, &services, |_| true), expected);
+}
+
+#[test]
 fn zone_or_shared_hosts_that_die_after_a_scale_up_are_an_incident_until_replaced() {
     for (services, zone, headline) in [
         (vec![0, 1, 2, 3], "zone-b", "12 a1 a2 a3 zone-a"),
@@ -550,9 +579,11 @@ fn stray_failures_do_not_hide_a_small_zone() {
         let strays = night.add(&[2], &hosts, "DEFAULT", "1");
         night.run(60);
         night.apply_all(&zone, Step::Lose);
-        for ((service, port), count) in strays.into_iter().zip(["1", "2"]) {
+        // With its second failure, the small service is down, and so comes first.
+        let zone = "6 b1 b2 b3 zone-b";
+        for ((service, port), expected) in strays.into_iter().zip([[zone, "1"], ["2", zone]]) {
             night.apply(service, Step::Fail(port));
-            assert_eq!(night.headlines(), ["6 b1 b2 b3 zone-b", count]);
+            assert_eq!(night.headlines(), expected);
         }
     }
 }

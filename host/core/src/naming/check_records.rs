@@ -6,16 +6,9 @@ use crate::check_state::{CheckDetails, CheckRecord, CheckUpdate, Finding, Newcom
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::instance_health::Health;
 use crate::time::Millis;
 use std::sync::Arc;
-
-/// Returns whether an ephemeral instance gets no calls because of its client, whatever its check says.
-fn is_reported_down(listed: &Instance) -> bool {
-    let local = &listed.check.local;
-    // A saved instance carries its failure, with or without the overlay.
-    let has_failed = local.has_failed || !listed.check.failed.is_empty();
-    listed.ephemeral && !listed.healthy && (!has_failed || local.is_reported_down)
-}
 
 impl Naming {
     /// Returns the record of an instance that a client is about to register.
@@ -31,6 +24,8 @@ impl Naming {
     ) -> CheckRecord {
         let subject = Subject { service: self.registry.view(service), instance };
         let Some(coverage) = self.checks.coverage(subject, is_batch) else { return CheckRecord::default() };
+        let is_reported_down =
+            |listed: &Instance| listed.ephemeral && listed.health() == Health::ReportedDown;
         let listed = self.registry.find_listed(service, instance).filter(|one| !is_reported_down(one));
         let mut details = CheckDetails::default();
         if let Some(listed) = listed {

@@ -20,6 +20,7 @@ mod registry;
 mod reports;
 mod retention;
 mod ring;
+mod service_state;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -35,7 +36,7 @@ pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
-pub use lists::calls::Replacements;
+pub use lists::calls::{Calls, DecidedInstance, Decision, Replacements};
 pub use lists::instances::{InstanceDiff, InstanceList, Iter};
 pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use lists::query::{
@@ -54,6 +55,7 @@ pub use reports::summary::{HealthSummary, ServiceStatus};
 pub use reports::view::{HealthExplanation, PublisherView};
 pub use retention::seeds::{SeedError, SeedLifetime, Seeded};
 pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
+pub use service_state::{HealthCounts, Lapse, OUTAGE_MEMORY, ServiceState};
 pub use services::DeleteServiceError;
 
 use crate::cluster::fitness::Fitness;

@@ -43,6 +43,7 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
     );
     let services = match services {
         _ if call.app.status.data_loaded.failure().is_some() => Err("this node has not loaded its data"),
+        _ if call.app.status.data_current.failure().is_some() => Err("this node's data is not up to date"),
         Ok(Ok(services)) => Ok(services),
         Ok(Err(_)) | Err(_) => Err("this node is overloaded or shutting down"),
     };

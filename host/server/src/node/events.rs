@@ -11,6 +11,7 @@ use muster_events::ObservedServices;
 use muster_events::hooks::{HookRunner, Hooks, saved};
 use muster_events::http::{EventsApi, stream_slots};
 use muster_events::observer::{self, Sources};
+use muster_registry::http::survey;
 use muster_registry::naming::{NamingHandle, UpdateBatch};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +50,9 @@ pub(super) async fn start_hooks(
 /// Undelivered ones are saved once the naming loop has stopped.
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
     let store = context.store.clone();
+    let services = registry.services.clone();
     let sources = Sources {
+        peer_lapses: Box::new(move || Box::pin(survey::peer_lapses(services.clone()))),
         read_barrier: Box::new(move || {
             let store = store.clone();
             Box::pin(async move { store.read_barrier().await.is_ok() })

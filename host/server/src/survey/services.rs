@@ -9,7 +9,7 @@ use muster_cluster::{Aggregated, MissingMember};
 use muster_core::access::Action;
 use muster_core::events::HealthState;
 use muster_core::incidents::Incident;
-use muster_core::naming::ServiceStatus;
+use muster_core::naming::ServiceState;
 use muster_core::{Millis, ServiceKey};
 use muster_events::Events;
 use muster_protocols::http::HttpCall;
@@ -58,7 +58,7 @@ pub(crate) async fn examine(
             let problems = rules::of_service(service, || since(&events, service));
             if service.lost > 0 || !problems.is_empty() {
                 found.totals.troubled += 1;
-            } else if service.health.status != ServiceStatus::Empty {
+            } else if service.health.state == Some(ServiceState::Working) {
                 found.totals.untroubled += 1;
             }
             found.problems.extend(problems);
@@ -81,32 +81,23 @@ pub(crate) async fn examine(
 
 /// Returns when the service got into its state, or else when its oldest failure began.
 fn since(events: &Events, service: &ServiceSummary) -> Option<Millis> {
-    let history = events.history();
-    let key = &service.name.0;
-    let track = history.service(key);
-    // The history lags behind the snapshots by a moment.
-    let is_current = match service.health.status {
-        ServiceStatus::Down => track.state() == HealthState::Unhealthy,
-        ServiceStatus::Degraded => track.state() == HealthState::Degraded,
-        ServiceStatus::Empty => {
-            track.state() == HealthState::Unknown && history.transitions(key).next().is_some()
-        }
-        ServiceStatus::Healthy => false,
-    };
-    track.since().filter(|_| is_current && track.is_exact()).or(service.since.map(Millis))
+    let track = events.history().service(&service.name.0);
+    let state =
+        service.health.state.map(HealthState::of_service).filter(|state| *state != HealthState::Unknown);
+    // The history lags behind the snapshots by a moment, and has no orderly stops.
+    track.since().filter(|_| state == Some(track.state()) && track.is_exact()).or(service.since.map(Millis))
 }
 
 fn totals(services: &[ServiceSummary], lost_instances: usize) -> ServiceTotals {
     let sum = |count: fn(&ServiceSummary) -> usize| services.iter().map(count).sum::<usize>();
+    let count = |state| services.iter().filter(|service| service.health.state == Some(state)).count();
     ServiceTotals {
         total: services.len(),
-        healthy: sum(|service| (service.health.status == ServiceStatus::Healthy).into()),
-        degraded: sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
-        down: sum(|service| match service.health.status {
-            ServiceStatus::Down => 1,
-            ServiceStatus::Empty => service.subscribers.min(1),
-            ServiceStatus::Healthy | ServiceStatus::Degraded => 0,
-        }),
+        healthy: count(ServiceState::Working),
+        degraded: count(ServiceState::Degraded),
+        down: count(ServiceState::Down),
+        starting: count(ServiceState::Starting),
+        unknown: count(ServiceState::Unknown),
         instances: sum(|service| service.health.total),
         unhealthy_instances: sum(|service| service.health.unhealthy()),
         disabled_instances: sum(|service| service.health.disabled),

@@ -1,9 +1,9 @@
 //! Decides which instances get calls, and why the others do not.
 //!
-//! Queries, pushes, DNS, filters, `explain` and drains all use these steps, in this order:
+//! Queries, pushes, DNS, filters, summaries, `explain` and drains all use these steps, in this order:
 //!
 //! 1. Leave out other service clusters, and disabled instances.
-//! 2. Hold back newcomers, while a passing instance is left.
+//! 2. Hold back newcomers, while an instance that has passed their check gets calls.
 //! 3. Spare the failing instances that no passing one replaces, which shows them as healthy.
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
@@ -15,15 +15,15 @@ use super::query::{
 };
 use super::snapshot::{ServiceSnapshot, Substitutes};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::check_state::CheckState;
 use crate::facts;
 use crate::instance::Instance;
+use crate::instance_health::Health;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(in crate::naming) fn takes_calls(instance: &Instance) -> bool {
-    instance.healthy && instance.enabled && instance.weight > 0.0
+fn takes_calls(instance: &Instance) -> bool {
+    instance.healthy && instance.is_in_service()
 }
 
 /// Returns the protocol that an instance has registered. An application may register its web port and its
@@ -51,6 +51,8 @@ struct ProtocolPasses<'a> {
     revisions: BTreeSet<&'a str>,
     /// Without those of retained instances.
     live_revisions: BTreeSet<&'a str>,
+    /// The earlier passes of the live instances that fail, but are spared.
+    spared_revisions: BTreeSet<&'a str>,
     /// Whether one has passed the check that it has now.
     has_current: bool,
     may_have_primary: bool,
@@ -81,6 +83,15 @@ impl<'a> Passes<'a> {
         Self(all)
     }
 
+    /// Adds the healthy copies of spared instances. When a shared dependency fails, they are more likely to
+    /// serve than a newcomer that has never passed.
+    fn add_spared(&mut self, spared: impl Iterator<Item = &'a Arc<Instance>>) {
+        for instance in spared.filter(|one| takes_calls(one) && !one.check.is_retained()) {
+            let passes = self.0.entry(protocol(instance)).or_default();
+            passes.spared_revisions.extend(instance.check.passed.iter());
+        }
+    }
+
     /// Returns whether an instance that awaits readiness gets no calls.
     fn hold_back(&self, instance: &Instance) -> bool {
         let check = &instance.check;
@@ -98,7 +109,9 @@ impl<'a> Passes<'a> {
         let has_same_check = check.revision() == Some(&newcomer.revision);
         // A retained instance may be dead, so it is only better than a newcomer that is known to fail.
         let revisions = if newcomer.has_failed { &passes.revisions } else { &passes.live_revisions };
-        (has_same_check && !revisions.is_empty()) || revisions.contains(&*newcomer.revision)
+        (has_same_check && !revisions.is_empty())
+            || revisions.contains(&*newcomer.revision)
+            || passes.spared_revisions.contains(&*newcomer.revision)
     }
 
     /// Returns whether a failing instance has a replacement. Only a pass of the same revision shows that the
@@ -111,17 +124,72 @@ impl<'a> Passes<'a> {
     }
 
     fn spare(&self, failing: &Instance) -> bool {
-        let has_other_cause = failing.check.local.is_reported_down || failing.has_rejected_role();
+        let has_other_cause = failing.health() != Health::Failing || failing.has_rejected_role();
         let may_empty_service = failing.check.failed.newest() == Some(ALLOW_EMPTY_STAMP);
         !has_other_cause && !may_empty_service && !self.replace(failing)
     }
 }
 
+/// How the result of a query treats an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Calls {
+    /// It is listed as healthy.
+    Served,
+    /// It fails, but is listed as healthy because no passing instance replaces it.
+    Spared,
+    /// It is unhealthy, but is listed as healthy because of the protection threshold.
+    Protected,
+    /// It is listed as unhealthy.
+    ShownUnhealthy,
+    /// It is not listed.
+    Excluded(ExclusionStep),
+}
+
+impl Calls {
+    /// Returns whether consumers get the instance as healthy.
+    pub const fn is_listed_healthy(self) -> bool {
+        matches!(self, Self::Served | Self::Spared | Self::Protected)
+    }
+
+    /// Returns the step that excludes the instance.
+    pub const fn exclusion(self) -> Option<ExclusionStep> {
+        if let Self::Excluded(step) = self { Some(step) } else { None }
+    }
+}
+
+/// The result of all steps for one instance.
+#[derive(Clone, Copy, Debug)]
+pub struct DecidedInstance<'a> {
+    /// The instance as the snapshot has it.
+    pub instance: &'a Arc<Instance>,
+    /// Its actual health.
+    pub health: Health,
+    /// How the query treats it.
+    pub calls: Calls,
+    /// The instance, or its healthy copy if it is spared.
+    shown: &'a Arc<Instance>,
+}
+
+impl DecidedInstance<'_> {
+    /// Returns whether consumers get it although it has only failed, because no instance passes.
+    pub fn is_unready(&self) -> bool {
+        (self.health, self.calls) == (Health::Starting { has_failed: true }, Calls::Served)
+    }
+
+    /// Returns whether consumers get it as healthy, or would if it were enabled.
+    pub fn is_effectively_healthy(&self) -> bool {
+        let is_disabled = self.calls == Calls::Excluded(ExclusionStep::Disabled);
+        self.calls.is_listed_healthy() || (is_disabled && self.health.is_presumed_working())
+    }
+}
+
 /// The result of all steps for one query.
-struct Decision<'a> {
-    /// Every instance of the snapshot as the query shows it, and the step that excludes it.
-    instances: Vec<(&'a Arc<Instance>, Option<ExclusionStep>)>,
-    threshold: Option<ThresholdCheck>,
+#[derive(Debug)]
+pub struct Decision<'a> {
+    /// Every instance of the snapshot, in its order.
+    pub instances: Vec<DecidedInstance<'a>>,
+    /// The protection threshold, if it was evaluated.
+    pub threshold: Option<ThresholdCheck>,
 }
 
 impl ServiceSnapshot {
@@ -135,13 +203,23 @@ impl ServiceSnapshot {
                 selected.map(|one| Arc::new(Instance { healthy, ..Instance::clone(one) })).collect()
             };
             let spared = copies(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
-            let held_back = copies(false, &|one| one.check.awaits_readiness() && passes.hold_back(one));
+            let with_spared = LazyCell::new(|| self.passes_in(&ClusterFilter::All, Some(&spared)));
+            let held_back = copies(false, &|one| one.check.awaits_readiness() && with_spared.hold_back(one));
+            drop(with_spared);
             let coverages = self.instances.iter().filter_map(|one| one.check.local.coverage.as_ref());
             let bound_threshold = coverages.map(|coverage| coverage.protect_threshold).fold(0.0, f32::max);
             let has_any = !spared.is_empty() || !held_back.is_empty() || bound_threshold > 0.0;
             has_any.then(|| Box::new(Substitutes { spared, held_back, bound_threshold }))
         };
         self.checks.substitutes.get_or_init(compute).as_deref()
+    }
+
+    /// Returns the passes that hold back newcomers in these service clusters.
+    fn passes_in<'a>(&'a self, clusters: &ClusterFilter<'_>, spared: Option<&'a InstanceList>) -> Passes<'a> {
+        let is_requested = |one: &&Arc<Instance>| clusters.contains(&one.cluster);
+        let mut passes = Passes::new(self, self.instances.iter().filter(is_requested));
+        passes.add_spared(spared.into_iter().flatten().filter(is_requested));
+        passes
     }
 
     fn spared(&self, instance: &Instance) -> Option<&Arc<Instance>> {
@@ -168,16 +246,6 @@ impl ServiceSnapshot {
         self.held_back(instance).is_some()
     }
 
-    /// Returns the instances that are not held back, with their actual health.
-    pub fn admitted(&self) -> impl Iterator<Item = &Arc<Instance>> {
-        self.instances.iter().filter(|one| !(one.check.awaits_readiness() && self.is_held_back(one)))
-    }
-
-    /// Returns the number of healthy instances that are not held back, including disabled ones.
-    pub fn healthy_count(&self) -> usize {
-        self.admitted().filter(|one| one.healthy).count()
-    }
-
     /// Returns all instances, for readers that omit none. Spared ones are healthy, and held-back ones are
     /// unhealthy. The protection threshold is not applied.
     pub fn served(&self) -> impl Iterator<Item = &Arc<Instance>> {
@@ -192,36 +260,52 @@ impl ServiceSnapshot {
         own.into_iter().chain(bound).find(|threshold| *threshold > 0.0).or(own)
     }
 
-    fn decide(&self, query: &InstanceQuery<'_>) -> Decision<'_> {
+    /// Returns whether [`Self::protect_threshold`] is that of a binding.
+    fn has_bound_threshold(&self) -> bool {
+        self.metadata.as_ref().is_none_or(|stored| stored.protect_threshold <= 0.0)
+            && self.substitutes().is_some_and(|substitutes| substitutes.bound_threshold > 0.0)
+    }
+
+    /// Runs all steps for `query`.
+    pub fn decide(&self, query: &InstanceQuery<'_>) -> Decision<'_> {
         let clusters = ClusterFilter::parse(query.clusters);
-        let requested = || self.instances.iter().filter(|one| clusters.contains(&one.cluster));
-        let passes = LazyCell::new(|| Passes::new(self, requested()));
+        let passes = LazyCell::new(|| self.passes_in(&clusters, self.substitutes().map(|all| &all.spared)));
+        // Nacos applies `healthyOnly` before a service's own threshold (N114). Gateways always pass it, so a
+        // binding's threshold would never protect them in that order.
+        let filters_first = query.healthy_only && !self.has_bound_threshold();
         let mut instances = Vec::with_capacity(self.instances.len());
         let mut healthy = 0;
         let mut total = 0;
         for instance in &self.instances {
             let shown = if instance.healthy { instance } else { self.spared(instance).unwrap_or(instance) };
-            let exclusion = if !clusters.contains(&instance.cluster) {
-                Some(ExclusionStep::ClusterFilter)
+            let calls = if !clusters.contains(&instance.cluster) {
+                Calls::Excluded(ExclusionStep::ClusterFilter)
             } else if query.enabled_only && !instance.enabled {
-                Some(ExclusionStep::Disabled)
+                Calls::Excluded(ExclusionStep::Disabled)
             } else if instance.check.awaits_readiness() && passes.hold_back(instance) {
-                Some(ExclusionStep::HeldBack)
-            } else if query.healthy_only && !shown.healthy {
-                Some(ExclusionStep::Unhealthy)
+                Calls::Excluded(ExclusionStep::HeldBack)
+            } else if instance.healthy {
+                Calls::Served
+            } else if shown.healthy {
+                Calls::Spared
+            } else if filters_first {
+                Calls::Excluded(ExclusionStep::Unhealthy)
             } else {
-                healthy += usize::from(shown.healthy);
-                total += usize::from(!shown.has_rejected_role());
-                None
+                Calls::ShownUnhealthy
             };
-            instances.push((shown, exclusion));
+            healthy += usize::from(calls.is_listed_healthy());
+            total += usize::from(calls.exclusion().is_none() && !shown.has_rejected_role());
+            instances.push(DecidedInstance { instance, health: instance.health(), calls, shown });
         }
         let threshold = self.threshold_for(healthy, total, query.protection);
         let is_protected = threshold.is_some_and(|threshold| threshold.reached);
-        for (shown, exclusion) in &mut instances {
-            if query.enabled_only && has_hiding_failure(self, shown) && !shown.is_shown_healthy(is_protected)
-            {
-                exclusion.get_or_insert(ExclusionStep::Failing);
+        for one in instances.iter_mut().filter(|one| one.calls == Calls::ShownUnhealthy) {
+            if one.instance.is_shown_healthy(is_protected) {
+                one.calls = Calls::Protected;
+            } else if query.healthy_only {
+                one.calls = Calls::Excluded(ExclusionStep::Unhealthy);
+            } else if query.enabled_only && has_hiding_failure(self, one.instance) {
+                one.calls = Calls::Excluded(ExclusionStep::Failing);
             }
         }
         Decision { instances, threshold }
@@ -230,9 +314,9 @@ impl ServiceSnapshot {
     /// Returns the instances that match `query`.
     pub fn select(&self, query: &InstanceQuery<'_>) -> QueryResult {
         let Decision { instances, threshold } = self.decide(query);
-        let listed = instances.into_iter().filter(|(_, exclusion)| exclusion.is_none());
+        let listed = instances.into_iter().filter(|one| one.calls.exclusion().is_none());
         QueryResult {
-            instances: listed.map(|(instance, _)| instance.clone()).collect(),
+            instances: listed.map(|one| one.shown.clone()).collect(),
             protected: threshold.is_some_and(|threshold| threshold.reached),
         }
     }
@@ -240,16 +324,16 @@ impl ServiceSnapshot {
     /// Explains the result of [`Self::select`].
     pub fn trace(&self, query: &InstanceQuery<'_>) -> QueryTrace {
         let Decision { instances, threshold } = self.decide(query);
-        QueryTrace { exclusions: instances.into_iter().map(|(_, exclusion)| exclusion).collect(), threshold }
+        QueryTrace { exclusions: instances.iter().map(|one| one.calls.exclusion()).collect(), threshold }
     }
 
     /// Returns the list that a push filter gets for `query`. It has the failing instances, or the filter
     /// would take the last survivor of a zone for a healthy zone.
     pub fn filter_input(&self, query: &InstanceQuery<'_>) -> FilterInput {
         let mut input = FilterInput::default();
-        for (instance, exclusion) in self.decide(query).instances {
-            if matches!(exclusion, None | Some(ExclusionStep::Failing)) {
-                input.push(instance.clone(), exclusion.is_some());
+        for DecidedInstance { shown, calls, .. } in self.decide(query).instances {
+            if let exclusion @ (None | Some(ExclusionStep::Failing)) = calls.exclusion() {
+                input.push(shown.clone(), exclusion.is_some());
             }
         }
         input
@@ -257,12 +341,7 @@ impl ServiceSnapshot {
 
     /// Evaluates the protection threshold. Returns `None` without one, without instances (N113), or if
     /// protection is off.
-    pub(in crate::naming) fn threshold_for(
-        &self,
-        healthy: usize,
-        total: usize,
-        mode: Protection,
-    ) -> Option<ThresholdCheck> {
+    fn threshold_for(&self, healthy: usize, total: usize, mode: Protection) -> Option<ThresholdCheck> {
         let threshold = self.protect_threshold().filter(|_| total > 0)?;
         #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
         let ratio = healthy as f32 / total as f32;
@@ -302,14 +381,15 @@ enum Evidence {
 
 impl Evidence {
     fn of(instance: &Instance) -> Self {
-        if !instance.healthy && !instance.check.passed.is_empty() {
-            Self::Lapsed
-        } else if !instance.healthy || instance.check.is_newcomer() {
-            Self::None
-        } else if instance.check_state() == Some(CheckState::Pending) {
-            Self::Assumed
-        } else {
-            Self::Confirmed
+        match instance.health() {
+            Health::ReportedDown | Health::Standby | Health::Failing if instance.check.passed.is_empty() => {
+                Self::None
+            }
+            Health::ReportedDown | Health::Standby | Health::Failing => Self::Lapsed,
+            Health::Starting { .. } => Self::None,
+            Health::Blind | Health::Pending if instance.check.is_newcomer() => Self::None,
+            Health::Blind | Health::Pending => Self::Assumed,
+            Health::Working => Self::Confirmed,
         }
     }
 }

@@ -5,7 +5,8 @@ use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
-use crate::service::ServiceMetadata;
+use crate::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, ServiceMetadata};
+use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -58,6 +59,18 @@ impl ServiceSnapshot {
     /// Any other list, also an empty one, depends on durable data.
     pub fn has_ephemeral_instances(&self) -> bool {
         self.ephemeral && !self.instances.is_empty()
+    }
+
+    /// Returns whether none of its instances is [in service](Instance::is_in_service).
+    pub fn is_out_of_service(&self) -> bool {
+        !self.instances.iter().any(|instance| instance.is_in_service())
+    }
+
+    /// Returns the time by which it may become empty without being down, if its metadata allows that.
+    pub fn may_be_empty_by(&self) -> Option<Millis> {
+        let metadata = &self.metadata.as_ref()?.metadata;
+        let limit = || metadata.get(KEY_EMPTY_BY).and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
+        (metadata.get(KEY_MAY_BE_EMPTY) == Some("true")).then(|| Millis(limit()))
     }
 
     /// Returns the snapshot of an unknown service.

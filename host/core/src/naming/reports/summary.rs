@@ -1,23 +1,25 @@
 //! The health of a service in a few numbers.
 
-use crate::check_state::CheckState;
 use crate::instance::Instance;
-use crate::naming::{Protection, ServiceSnapshot};
+use crate::instance_health::Health;
+use crate::naming::{
+    Calls, DecidedInstance, ExclusionStep, InstanceQuery, Protection, ServiceSnapshot, ServiceState,
+};
 use crate::{facts, roles};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The state of a service, by the actual health of its enabled instances.
+/// The [`ServiceState`] in the four values that clients of release 0.7.0 accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ServiceStatus {
-    /// All are healthy.
+    /// No instance fails.
     Healthy,
-    /// Some are unhealthy.
+    /// Some instances fail.
     Degraded,
-    /// All are unhealthy, apart from newcomers that have yet to pass.
+    /// It has instances, and is down.
     Down,
-    /// There are none.
+    /// It has no instances.
     Empty,
 }
 
@@ -25,11 +27,14 @@ pub enum ServiceStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthSummary {
-    /// The state.
+    /// The state. Release 0.7.0 reports only `status`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<ServiceState>,
+    /// The state in fewer values.
     pub status: ServiceStatus,
     /// All instances.
     pub total: usize,
-    /// Enabled and actually healthy.
+    /// Enabled and actually healthy, without those that are `unready`.
     pub healthy: usize,
     /// Enabled and reported to clients as healthy.
     pub effective_healthy: usize,
@@ -51,68 +56,63 @@ pub struct HealthSummary {
     /// Newcomers that clients get without a pass, because their check gives no verdicts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unverified: Option<usize>,
+    /// Newcomers that clients get although they have failed every probe, because no instance passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unready: Option<usize>,
+    /// Enabled replicas that a check for the primary rejects. They are neither healthy nor a problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<usize>,
+    /// Whether the service is idle rather than down without instances.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_empty: bool,
     /// Whether a check leaves out the instances that are registered in a batch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_batches: bool,
 }
 
 impl HealthSummary {
-    /// Returns the number of enabled instances that are unhealthy.
-    pub const fn unhealthy(&self) -> usize {
-        self.total - self.disabled - self.healthy
+    /// Returns the number of enabled instances that are unhealthy, without standbys.
+    pub fn unhealthy(&self) -> usize {
+        self.total.saturating_sub(self.disabled + self.healthy + self.standby.unwrap_or(0))
     }
 }
 
 impl ServiceSnapshot {
     /// Counts the instances as a client that asks for all service clusters sees them.
-    pub fn summary(&self, protection: Protection) -> HealthSummary {
-        let enabled_instances = || self.instances.iter().filter(|instance| instance.enabled);
-        let mut enabled = 0;
-        let mut healthy = 0;
-        let mut pending = 0;
-        let mut held_back = 0;
-        let mut unverified = 0;
-        let mut spared = 0;
-        let mut served = 0;
-        let mut protectable = 0;
-        for instance in enabled_instances() {
-            enabled += 1;
-            healthy += usize::from(instance.healthy);
-            pending += usize::from(instance.healthy && instance.check_state() == Some(CheckState::Pending));
-            if instance.check.awaits_readiness() && self.is_held_back(instance) {
-                held_back += 1;
-                continue;
-            }
-            let is_spared = !instance.healthy && self.is_spared(instance);
-            let has_timed_out = instance.check.awaits_readiness() && instance.check.lacks_verdicts();
-            unverified += usize::from(instance.healthy && has_timed_out);
-            spared += usize::from(is_spared);
-            served += usize::from(instance.healthy || is_spared);
-            protectable += usize::from(!instance.has_rejected_role());
-        }
-        let status = if enabled == 0 {
-            ServiceStatus::Empty
-        } else if healthy == enabled {
-            ServiceStatus::Healthy
-        } else if enabled_instances().any(|instance| instance.healthy && !instance.check.is_newcomer()) {
-            ServiceStatus::Degraded
-        } else {
-            ServiceStatus::Down
+    pub fn summary(&self, protection: Protection, state: ServiceState) -> HealthSummary {
+        let decision = self.decide(&InstanceQuery { enabled_only: true, protection, ..Default::default() });
+        let enabled = || decision.instances.iter().filter(|one| one.instance.enabled);
+        let count = |is_counted: &dyn Fn(&DecidedInstance<'_>) -> bool| {
+            enabled().filter(|one| is_counted(one)).count()
         };
-        let protected = served < protectable
-            && self.threshold_for(served, protectable, protection).is_some_and(|check| check.reached);
+        let if_any = |count: usize| (count > 0).then_some(count);
+        let is_healthy = |one: &DecidedInstance<'_>| one.instance.healthy && !one.is_unready();
+        let unverified = enabled().filter(|one| {
+            (one.health, one.calls) == (Health::Blind, Calls::Served) && one.instance.check.awaits_readiness()
+        });
+        let in_service = || enabled().filter(|one| one.instance.is_in_service());
+        let status = match state {
+            _ if self.is_out_of_service() => ServiceStatus::Empty,
+            ServiceState::Down => ServiceStatus::Down,
+            _ if in_service().any(|one| one.health.is_failure()) => ServiceStatus::Degraded,
+            _ => ServiceStatus::Healthy,
+        };
         HealthSummary {
+            state: Some(state),
             status,
             total: self.instances.len(),
-            healthy,
-            effective_healthy: if protected { protectable } else { served },
-            disabled: self.instances.len() - enabled,
-            protected,
+            healthy: count(&is_healthy),
+            effective_healthy: count(&|one| one.calls.is_listed_healthy()),
+            disabled: self.instances.len() - enabled().count(),
+            protected: enabled().any(|one| one.calls == Calls::Protected),
             primaries: self.primaries().map(|primaries| primaries.len()),
-            spared: (spared > 0).then_some(spared),
-            pending: (pending > 0).then_some(pending),
-            held_back: (held_back > 0).then_some(held_back),
-            unverified: (unverified > 0).then_some(unverified),
+            spared: if_any(count(&|one| one.calls == Calls::Spared)),
+            pending: if_any(count(&|one| is_healthy(one) && one.health != Health::Working)),
+            held_back: if_any(count(&|one| one.calls == Calls::Excluded(ExclusionStep::HeldBack))),
+            unverified: if_any(unverified.count()),
+            unready: if_any(count(&|one| one.is_unready())),
+            standby: if_any(count(&|one| one.health == Health::Standby)),
+            may_be_empty: self.may_be_empty_by().is_some(),
             skips_batches: self.checks.skips_batches,
         }
     }

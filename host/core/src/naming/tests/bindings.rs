@@ -109,7 +109,7 @@ fn failure_is_omitted_from_all_lists_of_clients_unless_the_threshold_protects_it
 fn check_that_nobody_passes_hides_nothing_even_beside_a_new_instance() {
     let mut node = node();
     assert_eq!(node.run_failing(&[1, 2]), [[1, 2]]);
-    let summary = node.published[&web()].summary(Protection::Nacos);
+    let summary = node.published[&web()].summary(Protection::Nacos, ServiceState::Down);
     assert_eq!((summary.healthy, summary.effective_healthy, summary.spared), (0, 2, Some(2)));
     node.publish(3, vec![at(3)]);
     assert_eq!(node.run_failing(&[1, 2, 3]), [[1, 2, 3]]);

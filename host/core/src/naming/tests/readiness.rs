@@ -82,6 +82,49 @@ fn broken_release_fails_after_the_startup_and_never_triggers_the_threshold() {
 }
 
 #[test]
+fn shared_failure_prefers_the_instances_that_have_passed() {
+    let mut node = node(readiness("HTTP"));
+    node.run_failing(&[1, 2]);
+    node.publish(3, vec![at(3)]);
+    assert_eq!(node.run_failing(&[1, 2, 3]), [[1, 2]]);
+}
+
+#[test]
+fn threshold_of_a_binding_protects_a_query_for_healthy_instances() {
+    let mut node = node(BoundCheck { protect_threshold: Some(0.5), ..readiness("HTTP") });
+    node.run_failing(&[1]);
+    assert_eq!(node.ports(&InstanceQuery { healthy_only: true, ..CLIENT }), [1, 2]);
+}
+
+#[test]
+fn cold_start_is_down_after_two_minutes_despite_restarts() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(namespace(), Some(readiness("HTTP")));
+    let mut tracker = ServiceTracker::default();
+    let mut history = HealthHistory::default();
+    let mut observe = |node: &TestNode| {
+        let list = &node.published[&web()];
+        let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
+        let mut events = tracker.observe(node.now, (&web(), &update), |_| None, &mut history);
+        events.retain(|event| matches!(event.kind, EventKind::ServiceDown | EventKind::ServiceUp));
+        (history.states(node.now, true).of(list, true), events.len())
+    };
+    let mut seen = Vec::new();
+    for port in 1..=4 {
+        node.publish(port, vec![at(port)]);
+        seen.push(observe(&node));
+        node.run_failing(&[port]);
+        node.step(|naming, now| naming.deregister(now, &connection(port), &web()));
+        observe(&node);
+    }
+    let starting = (ServiceState::Starting, 0);
+    assert_eq!(seen, [starting, starting, starting, (ServiceState::Down, 0)]);
+    node.publish(5, vec![at(5)]);
+    node.run_failing(&[]);
+    assert_eq!(observe(&node), (ServiceState::Working, 1));
+}
+
+#[test]
 fn readiness_never_empties_a_list() {
     let mut node = node(readiness("HTTP"));
     node.publish(3, vec![Instance { cluster: "B".into(), ..at(3) }]);
@@ -180,7 +223,7 @@ fn newcomer_without_any_verdict_is_listed_but_replaces_nothing() {
     assert_eq!(node.run_probes(29_000, blind), [[1, 2]]);
     assert_eq!(node.run_probes(9_000, blind), [vec![1, 2], vec![1, 2, 3]]);
     assert_eq!((node.state(3), node.may_drain(&[1, 2])), (Pending, false));
-    let summary = node.published[&web()].summary(Protection::Nacos);
+    let summary = node.published[&web()].summary(Protection::Nacos, ServiceState::Working);
     assert_eq!((summary.pending, summary.held_back, summary.unverified), (Some(2), Some(1), Some(1)));
 }
 
@@ -285,12 +328,15 @@ fn checked_service_recovers_only_through_a_pass() {
             let update = ServiceUpdate { snapshot: Some(node.published[&web()].clone()), lost: Vec::new() };
             let events = tracker.observe(node.now, (&web(), &update), |_| None, &mut history);
             let kinds = events.into_iter().map(|event| event.kind);
-            kinds.filter(|kind| matches!(kind, EventKind::ServiceDown | EventKind::ServiceUp)).collect()
+            let kinds: Vec<_> =
+                kinds.filter(|kind| matches!(kind, EventKind::ServiceDown | EventKind::ServiceUp)).collect();
+            let state = history.states(node.now, true).of(&node.published[&web()], false);
+            assert_eq!(state == ServiceState::Down, kinds != [EventKind::ServiceUp]);
+            kinds
         };
         node.run_failing(&[1, 2]);
         assert_eq!(service_events(&node), [EventKind::ServiceDown]);
         node.publish(3, vec![at(3)]);
-        assert_eq!(node.published[&web()].summary(Protection::Nacos).status, ServiceStatus::Down);
         assert_eq!(service_events(&node), []);
         node.run_past_startup(&[1, 2, 3]);
         node.publish(4, vec![at(4)]);

@@ -11,7 +11,10 @@ fn shown(node: &TestNode) -> Vec<u16> {
     let found = node.published[&web()].select(&InstanceQuery::default());
     let healthy = found.instances.iter().filter(|one| one.is_shown_healthy(found.protected));
     let ports: Vec<u16> = healthy.map(|one| one.port).collect();
-    assert_eq!(node.published[&web()].summary(Protection::Nacos).effective_healthy, ports.len());
+    assert_eq!(
+        node.published[&web()].summary(Protection::Nacos, ServiceState::Working).effective_healthy,
+        ports.len()
+    );
     ports
 }
 
@@ -77,7 +80,7 @@ fn lagging_and_dead_replicas_keep_their_thresholds_and_protection() {
         assert_eq!(shown(&node), [2]);
         check_with_code(&mut node, 2, (Failed, "db.lag"), REPLICA);
     }
-    assert_eq!((shown(&node), node.published[&web()].healthy_count()), (vec![2, 3], 0));
+    assert_eq!((shown(&node), HealthCounts::of(&node.published[&web()].instances).working), (vec![2, 3], 0));
 }
 
 #[test]

@@ -66,6 +66,8 @@ pub(super) struct Fleet {
     last_pass: BTreeMap<u16, u64>,
     /// The time since which the nodes have differed, by port.
     pub(super) disputes: BTreeMap<u16, u64>,
+    /// When all members last had the same state for the service.
+    pub(super) states_agreed_at: u64,
 }
 
 impl Fleet {

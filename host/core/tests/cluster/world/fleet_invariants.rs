@@ -2,13 +2,14 @@
 
 use super::fleet::{FLEET_IP, shop};
 use super::invariants::{Invariant, assert_invariant};
-use super::{HEALED_AT, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
-use muster_core::Instance;
+use super::{EPOCH, HEALED_AT, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
 use muster_core::check_state::CheckState::{Failing, Passing};
 use muster_core::cluster::DistroMessage;
-use muster_core::events::{EventKind, ServiceUpdate};
-use muster_core::naming::{Effect, InstanceQuery, Origins, ServiceSnapshot};
+use muster_core::events::{Event, EventKind, ServiceUpdate};
+use muster_core::instance_health::Health;
+use muster_core::naming::{Effect, InstanceQuery, Origins, ServiceSnapshot, ServiceState};
 use muster_core::persist::Command;
+use muster_core::{Instance, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -104,12 +105,42 @@ impl World {
         }
     }
 
-    fn assert_recovery_has_pass(&mut self, node: usize, list: &Arc<ServiceSnapshot>) {
-        let now = self.time(node);
-        let trusts_health = self.has_bug(InjectedBug::RecoversByHealth);
+    /// Passes a list to the observer of a node. With its first one, it takes the lapses of the others.
+    fn observe_list(&mut self, node: usize, list: &Arc<ServiceSnapshot>) -> Vec<Event> {
+        let now = Millis(EPOCH + self.now);
+        let has_adopted = std::mem::replace(&mut self.nodes[node].as_mut().unwrap().has_adopted, true);
+        let peers = self.nodes.iter().flatten().filter(|_| !has_adopted);
+        let lapses: Vec<_> = peers.map(|peer| peer.events.1.share_lapses()).collect();
         let (tracker, history) = &mut self.nodes[node].as_mut().unwrap().events;
         let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
-        let events = tracker.observe(now, (&list.key, &update), |_| None, history);
+        let mut events = tracker.observe(now, (&list.key, &update), |_| None, history);
+        for shared in lapses {
+            let adopted = history.adopt_lapses(shared);
+            events.extend(adopted.iter().flat_map(|service| tracker.review(now, service, history)));
+        }
+        events
+    }
+
+    /// Returns the state of the service with subscribers and without, after comparing it with the list.
+    fn service_states(&self, node: usize, list: &ServiceSnapshot) -> [ServiceState; 2] {
+        let states = self.nodes[node].as_ref().unwrap().events.1.states(Millis(EPOCH + self.now), true);
+        let states = [true, false].map(|is_subscribed| states.of(list, is_subscribed));
+        let has_only_failures =
+            list.instances.iter().filter(|one| one.enabled).all(|one| {
+                one.health().is_failure() || one.health() == Health::Starting { has_failed: true }
+            });
+        let has_pass = list.instances.iter().any(|one| one.enabled && is_passing(one));
+        let works = |state: &ServiceState| matches!(state, ServiceState::Working | ServiceState::Degraded);
+        let holds = states.iter().all(|state| if works(state) { !has_only_failures } else { !has_pass });
+        assert_invariant(Invariant::ServiceIsDownUntilOneWorks, holds, || {
+            format!("node {node} at {}: {states:?} with {:?}", self.now, list.instances)
+        });
+        states
+    }
+
+    fn assert_recovery_has_pass(&mut self, node: usize, list: &Arc<ServiceSnapshot>) {
+        let trusts_health = self.has_bug(InjectedBug::RecoversByHealth);
+        let events = self.observe_list(node, list);
         let has_healthy = |list: &ServiceSnapshot| list.instances.iter().any(|one| one.healthy);
         let has_recovered = if trusts_health {
             has_healthy(list) && self.fleet_list(node).is_some_and(|previous| !has_healthy(previous))
@@ -158,16 +189,17 @@ impl World {
         }
     }
 
-    /// Asserts that no difference about an instance lasts. Saved lists are a node's own, and may differ.
+    /// Asserts that no difference about an instance or the service lasts. Saved lists are a node's own, and may differ.
     fn assert_members_agree(&mut self) {
         let mut views = BTreeMap::<u16, Vec<_>>::new();
-        let mut members = 0;
+        let mut states = Vec::new();
         for node in 0..self.plan.nodes {
-            let Some(list) = self.fleet_list(node) else { continue };
+            let Some(list) = &self.fleet_list(node).cloned() else { continue };
+            self.observe_list(node, list);
             if self.nodes[node].as_ref().unwrap().naming.counters().last_known > 0 {
                 continue;
             }
-            members += 1;
+            states.push(self.service_states(node, list));
             let origins = self.origins_at(node);
             let called = self.called(list);
             for one in &list.instances {
@@ -175,7 +207,14 @@ impl World {
                 views.entry(one.port).or_default().push(view);
             }
         }
-        views.retain(|_, all| all.len() < members || all.iter().any(|view| *view != all[0]));
+        if states.iter().all(|one| *one == states[0]) {
+            self.fleet.states_agreed_at = self.now;
+        }
+        let agreed_at = self.fleet.states_agreed_at.max(if self.is_network_faulty() { HEALED_AT } else { 0 });
+        assert_invariant(Invariant::MembersAgreeOnStates, self.now < agreed_at + AGREED_WITHIN, || {
+            format!("the service since {agreed_at}: {states:?}")
+        });
+        views.retain(|_, all| all.len() < states.len() || all.iter().any(|view| *view != all[0]));
         self.fleet.disputes.retain(|port, _| views.contains_key(port));
         for (port, all) in views {
             let since = *self.fleet.disputes.entry(port).or_insert(self.now);

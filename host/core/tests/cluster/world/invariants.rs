@@ -35,6 +35,7 @@ pub(crate) enum Invariant {
     RestartHoldsNothingBack,
     WrongCheckHidesNothing,
     MembersAgreeOnStates,
+    ServiceIsDownUntilOneWorks,
     PassBelongsToItsRegistration,
     ProbeRevivesNoRetainedInstance,
     DrainLeavesAWorkingInstance,
@@ -71,6 +72,7 @@ impl Invariant {
             | Self::ProbeRevivesNoRetainedInstance
             | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
             Self::AbsenceRevivesNothing => "operations/clustering.md: after a long absence",
+            Self::ServiceIsDownUntilOneWorks => "operations/services.md: the state of a service",
             Self::RecoveryNeedsAPass => "operations/events.md: service.up",
         }
     }

@@ -29,6 +29,7 @@ impl World {
             members,
             published: BTreeMap::new(),
             events: Default::default(),
+            has_adopted: false,
             skew,
             paused: 0,
             date_lead: 0,

@@ -13,7 +13,7 @@ use muster_api::naming::NacosServiceSummary;
 use muster_core::access::Principal;
 use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::instance::Instance;
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{Calls, InstanceQuery, ServiceSnapshot};
 use muster_protocols::http::PageRequest;
 use muster_wasm::PluginHost;
 use serde::ser::SerializeSeq;
@@ -34,22 +34,25 @@ pub(super) fn reported(snapshot: &ServiceSnapshot, instance: &Arc<Instance>) -> 
 }
 
 fn summary(snapshot: &ServiceSnapshot) -> NacosServiceSummary {
+    let decision = snapshot.decide(&InstanceQuery::default());
+    let healthy = decision.instances.iter().filter(|one| one.calls == Calls::Served).count();
+    let admitted = decision.instances.iter().filter(|one| one.calls.exclusion().is_none()).count();
     NacosServiceSummary {
         name: snapshot.key.name().into(),
         group_name: snapshot.key.group().into(),
         cluster_count: snapshot.clusters().len(),
         ip_count: snapshot.instances.len(),
-        healthy_instance_count: snapshot.healthy_count(),
-        trigger_flag: is_protection_triggered(snapshot).to_string(),
+        healthy_instance_count: healthy,
+        trigger_flag: is_protection_triggered(snapshot, healthy, admitted).to_string(),
     }
 }
 
 /// Returns whether healthy / total is at or below the stored or default threshold. Never true for an empty
 /// service (N144).
-fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
+fn is_protection_triggered(snapshot: &ServiceSnapshot, healthy: usize, total: usize) -> bool {
     let threshold = snapshot.protect_threshold().unwrap_or_default();
     #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
-    let share = snapshot.healthy_count() as f32 / snapshot.admitted().count() as f32;
+    let share = healthy as f32 / total as f32;
     !snapshot.instances.is_empty() && share <= threshold
 }
 

@@ -20,7 +20,8 @@ use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{
-    CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_HIDE_FAILING, KEY_KEEP, ServiceMetadata,
+    CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP,
+    KEY_MAY_BE_EMPTY, ServiceMetadata,
 };
 use muster_protocols::http::HttpResult;
 use muster_settings::MetadataOwner;
@@ -55,7 +56,10 @@ pub(crate) fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), 
         let names = facts::split(metadata.get(key).unwrap_or_default());
         facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
     }
-    validate_flags(&metadata, &[KEY_SINGLE_PRIMARY, KEY_KEEP])?;
+    validate_flags(&metadata, &[KEY_SINGLE_PRIMARY, KEY_KEEP, KEY_MAY_BE_EMPTY])?;
+    if metadata.get(KEY_EMPTY_BY).is_some_and(|time| time.parse::<u64>().is_err()) {
+        return Err(ApiError::illegal(format!("metadata {KEY_EMPTY_BY}: must be milliseconds since 1970")));
+    }
     Ok((
         service,
         ServiceMetadata { ephemeral, protect_threshold, metadata, selector, ..ServiceMetadata::default() },

@@ -5,7 +5,9 @@ use muster_cluster::{Aggregated, BoundedList, MissingMember, RequestKind};
 use muster_core::{Millis, ServiceKey};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 /// Requests a member's subscriber counts.
 pub(crate) const SUBSCRIBER_COUNTS: RequestKind = RequestKind { name: "subscriber-counts" };
@@ -22,26 +24,37 @@ type Counts = HashMap<ServiceKey, usize>;
 pub struct SubscriberCountCache(Mutex<Option<(Millis, Arc<Aggregated<Counts>>)>>);
 
 /// The subscriber counts of all members.
+#[derive(Default)]
 pub(crate) struct SubscriberCounts {
     local: Counts,
-    remote: Arc<Aggregated<Counts>>,
+    remote: Option<Arc<Aggregated<Counts>>>,
 }
 
 impl SubscriberCounts {
     pub(crate) async fn fetch(app: &NamingApi) -> Result<Self, crate::naming::NamingError> {
-        let remote = remote(app).await;
-        let local = app.naming.step(|naming, _| naming.subscriber_counts()).await?;
-        Ok(Self { local: local.into_iter().collect(), remote })
+        let remote = Some(remote(app).await);
+        Ok(Self { local: local(app).await?, remote })
+    }
+
+    /// Returns the counts that arrive within `patience`, and the other members' last ones otherwise.
+    pub(super) async fn fetch_within(app: &NamingApi, patience: Duration) -> Self {
+        let (local, remote) = tokio::join!(timeout(patience, local(app)), timeout(patience, remote(app)));
+        let last = || Some(app.subscriber_counts.0.try_lock().ok()?.as_ref()?.1.clone());
+        Self { local: local.ok().and_then(Result::ok).unwrap_or_default(), remote: remote.ok().or_else(last) }
     }
 
     pub(crate) fn of(&self, service: &ServiceKey) -> usize {
         let count = |counts: &Counts| counts.get(service).copied().unwrap_or_default();
-        count(&self.local).saturating_add(count(&self.remote.value))
+        count(&self.local).saturating_add(self.remote.as_ref().map_or(0, |remote| count(&remote.value)))
     }
 
     pub(crate) fn missing(&self) -> Vec<MissingMember> {
-        self.remote.missing.clone()
+        self.remote.as_ref().map(|remote| remote.missing.clone()).unwrap_or_default()
     }
+}
+
+async fn local(app: &NamingApi) -> Result<Counts, crate::naming::NamingError> {
+    Ok(app.naming.step(|naming, _| naming.subscriber_counts()).await?.into_iter().collect())
 }
 
 /// Holds the lock during the request, so that concurrent callers share one.

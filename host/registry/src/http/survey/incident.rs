@@ -1,6 +1,7 @@
 //! The causes and impact of a service's problem.
 
 use super::causes::Causes;
+use super::states::states;
 use super::summary::ServiceSummary;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -26,16 +27,18 @@ pub async fn incident(
     summary: ServiceSummary,
     since: Option<Millis>,
 ) -> Result<Aggregated<Option<Incident>>, ApiError> {
-    let Some(published) = call.app.published().get(&summary.name.0) else {
+    let published = call.app.published().get(&summary.name.0).map(|service| service.snapshot.clone());
+    let Some(snapshot) = &published.or_else(|| states(call.app).removed(&summary.name.0).map(Into::into))
+    else {
         return Ok(Aggregated::complete(None));
     };
-    let snapshot = &published.snapshot;
     let query = SubscriberQuery { service: snapshot.key.clone(), ip: None };
     let (causes, subscribers) =
         tokio::join!(Causes::fetch(call.app, snapshot), subscribers::find(call, &query));
     let Aggregated { value: subscribers, mut missing } = subscribers?;
     missing.extend(causes.missing);
-    let unhealthy = snapshot.instances.iter().filter(|instance| instance.enabled && !instance.healthy);
+    let unhealthy =
+        snapshot.instances.iter().filter(|instance| instance.enabled && instance.health().is_failure());
     let instance_count = Some(unhealthy.clone().count());
     let applications = applications(&subscribers);
     let instances = unhealthy.take(MAX_INSTANCES).map(|instance| IncidentInstance {

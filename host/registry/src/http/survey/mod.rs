@@ -10,10 +10,12 @@ mod incident;
 mod reports;
 mod shared;
 pub(super) mod situation;
+pub(super) mod states;
 pub(super) mod summary;
 
 pub use counts::SubscriberCountCache;
 pub use incident::incident;
 pub use shared::SharedResult;
-pub use situation::SituationCache;
+pub use situation::{SituationCache, peer_lapses};
+pub use states::StateView;
 pub use summary::{AsOf, ServiceName, ServiceSummary, VisibleServices, offload, services};

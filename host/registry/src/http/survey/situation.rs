@@ -1,19 +1,22 @@
 //! Gathers the [`Situation`] from all members, once for all readers.
 
+use super::counts::SubscriberCounts;
 use super::reports::{LocalReport, MAX_SERVICES};
 use super::shared::{Cost, SharedResult};
+use super::states::states;
 use crate::http::NamingApi;
 use crate::http::error::ApiError;
 use muster_api::views::ServiceSummary;
 use muster_base::clock::Clock;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
 use muster_core::audit::AuditLogKind;
-use muster_core::events::HealthHistory;
+use muster_core::events::{HealthHistory, SharedLapses};
 use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Millis, ServiceKey};
 use muster_raft::Store;
 use parking_lot::{Mutex, RwLock};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::HashMap;
@@ -25,6 +28,7 @@ pub(crate) const SITUATION: RequestKind = RequestKind { name: "situation" };
 
 /// Time after its start in which a member may take old changes for new ones, as it catches up.
 const CATCH_UP_TIME: Millis = Millis::from_secs(60);
+const LAPSE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
 const LOG_PAGE_ENTRIES: usize = 1_000;
 /// Maximum number of sets of visible services whose incidents are cached.
 const MAX_GROUPINGS: usize = 16;
@@ -39,11 +43,14 @@ pub(crate) struct SituationRequest {
     before: Millis,
     /// The services in which it knows of outages.
     affected: Vec<ServiceKey>,
+    /// Whether it asks for the lapses too. Release 0.7.0 ignores this.
+    #[serde(default)]
+    lapses: bool,
 }
 
 /// The sources of the survey, and its latest results.
 pub struct SituationCache {
-    history: Arc<RwLock<HealthHistory>>,
+    pub(super) history: Arc<RwLock<HealthHistory>>,
     store: Store,
     /// Read once, because it is needed only for failures that precede this process.
     logged: OnceCell<Arc<LoggedFailures>>,
@@ -155,8 +162,12 @@ async fn observe(app: &NamingApi) -> Result<Arc<Observation>, ApiError> {
 async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<>, ApiError> {
     let own = observe(app).await?;
     let before = own.situation.recorded_since + CATCH_UP_TIME;
-    let request = SituationRequest { before, affected: own.affected.clone() };
-    let responses = app.peers.request_all::<Box<RawValue>>(SITUATION, &request).await;
+    let request = SituationRequest { before, affected: own.affected.clone(), lapses: false };
+    let (responses, subscribers) = tokio::join!(
+        app.peers.request_all::<Box<RawValue>>(SITUATION, &request),
+        SubscriberCounts::fetch(app)
+    );
+    let subscribers = subscribers?;
     let members = 1 + responses.value.len() + responses.missing.len();
     let Aggregated { value: responses, mut missing } = responses;
     let decode = move || {
@@ -191,6 +202,7 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     }
     // A silent member may have taken seconds, so the local state is read again.
     let read = observer(app);
+    let states = states(app);
     let cost = app.situation.merged.cost();
     let clock = app.clock.clone();
     Ok(move || {
@@ -206,6 +218,7 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
             }
             report.add_to(&mut situation);
         }
+        situation.decide_states(&states, |service| subscribers.of(service) > 0);
         let losses = situation.outages().filter(|one| one.is_lost).map(|one| one.service.clone()).collect();
         Survey {
             situation,
@@ -219,12 +232,28 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     })
 }
 
+/// Returns the lapses of the other members, once one of them has responded.
+pub async fn peer_lapses(app: Arc<NamingApi>) -> Vec<SharedLapses> {
+    let request = SituationRequest { before: Millis(0), affected: Vec::new(), lapses: true };
+    loop {
+        let responses = app.peers.request_all::<(Recollection, IgnoredAny)>(SITUATION, &request).await;
+        if !responses.value.is_empty() || responses.missing.is_empty() {
+            return responses.value.into_iter().filter_map(|response| response.value.0.lapses).collect();
+        }
+        tokio::time::sleep(LAPSE_RETRY_DELAY).await;
+    }
+}
+
 /// Handles [`SITUATION`]. The response is encoded and decoded on blocking threads.
 pub(crate) async fn respond(app: Arc<NamingApi>, request: SituationRequest) -> Option<Box<RawValue>> {
     let own = observe(&app).await.ok()?;
     let report = LocalReport::read(&app, [request.affected, own.affected.clone()].concat()).await?;
     let encode = move || {
-        let response = (own.situation.recall(request.before), report);
+        let mut response = (own.situation.recall(request.before), report);
+        // A member that is behind may have missed the end of a lapse.
+        if request.lapses && app.status.data_current.failure().is_none() {
+            response.0.lapses = Some(app.situation.history.read().share_lapses());
+        }
         to_raw_value(&response).ok().filter(fits_in_response)
     };
     tokio::task::spawn_blocking(encode).await.ok()?

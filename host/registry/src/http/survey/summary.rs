@@ -1,7 +1,7 @@
 //! Services with their instance and subscriber counts.
 
-use super::counts::SubscriberCounts;
 use super::situation::Survey;
+use super::states::StateView;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::long_reply;
@@ -42,20 +42,25 @@ pub(crate) fn of(
     snapshot: &ServiceSnapshot,
     protection: Protection,
     rules: &CheckRules,
-    counts: &SubscriberCounts,
+    view: &StateView,
     survey: &Survey,
 ) -> ServiceSummary {
     let outages = outages(survey, &snapshot.key);
     let oldest = outages.iter().min_by_key(|outage| outage.since);
     let concerns = survey.situation.services.get(&snapshot.key).map(ServiceSituation::concerns);
+    let emptied_at = view.states.lapse(&snapshot.key).and_then(|lapse| lapse.emptied_at);
+    let mut health = snapshot.summary(protection, view.of(snapshot));
+    health.may_be_empty &= emptied_at.is_none();
+    let since = oldest.map_or(emptied_at, |outage| outage.is_exact.then_some(outage.since));
     ServiceSummary {
         name: ServiceName(snapshot.key.clone()),
+        removed: false,
         ephemeral: snapshot.ephemeral,
-        health: snapshot.summary(protection),
-        subscribers: counts.of(&snapshot.key),
+        health,
+        subscribers: view.subscribers.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
         lost: outages.iter().filter(|outage| outage.is_lost).count(),
-        since: oldest.filter(|outage| outage.is_exact).map(|outage| outage.since.0),
+        since: since.map(|since| since.0),
         cause: count_causes(outages).into_iter().next(),
         concerns: concerns.unwrap_or_default(),
         incidents: Vec::new(),
@@ -98,10 +103,14 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
 /// # Errors
 /// Fails if the node is overloaded or shutting down.
 pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<VisibleServices>, ApiError> {
-    let (counts, survey) = tokio::join!(SubscriberCounts::fetch(call.app), Survey::fetch(call.app));
-    let counts = counts?;
+    let (view, survey) = tokio::join!(StateView::fetch(call.app), Survey::fetch(call.app));
+    let view = view?;
     let survey = survey?;
-    let missing = MissingMember::merge([counts.missing(), survey.missing.clone()].concat());
+    let mut missing = [view.subscribers.missing(), survey.missing.clone()].concat();
+    if !view.is_current() {
+        missing.push(MissingMember::new(&call.app.members.address(), "its data is not up to date"));
+    }
+    let missing = MissingMember::merge(missing);
     let published = call.app.naming.published().clone();
     let principal = call.principal.clone();
     let protection = call.app.lists.protection();
@@ -120,7 +129,7 @@ pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<Visible
         };
         let grouping = survey.grouping(is_visible);
         let rules = published.check_rules();
-        let compute = |snapshot: &ServiceSnapshot| of(snapshot, protection, &rules, &counts, &survey);
+        let compute = |snapshot: &ServiceSnapshot| of(snapshot, protection, &rules, &view, &survey);
         let shared = match as_of {
             AsOf::Now => None,
             AsOf::Survey => survey.summaries(compute),
@@ -130,13 +139,22 @@ pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<Visible
             let keys = published.index(&namespace).all;
             let visible = keys.iter().filter(|key| is_visible(key)).filter_map(|key| published.get(key));
             summaries.extend(visible.filter(|one| is_selected(&one.snapshot)).map(|one| {
-                let key = &one.snapshot.key;
-                let known = shared.and_then(|summaries| summaries.get(key)).cloned();
-                let mut summary = known.unwrap_or_else(|| compute(&one.snapshot));
-                summary.incidents = grouping.ids.get(key).cloned().unwrap_or_default();
-                summary.lost += grouping.further_losses.get(key).copied().unwrap_or(0);
-                summary
+                let known = shared.and_then(|summaries| summaries.get(&one.snapshot.key)).cloned();
+                known.unwrap_or_else(|| compute(&one.snapshot))
             }));
+        }
+        let listed = summaries.len();
+        let removed = view.removed(|key| published.get(key).is_some());
+        let removed = removed.filter(|one| is_visible(&one.key) && is_selected(one));
+        summaries.extend(removed.map(|one| ServiceSummary { removed: true, ..compute(&one) }));
+        if summaries.len() > listed {
+            summaries.sort_by(|a, b| a.name.0.cmp(&b.name.0));
+            // A service may have been removed between the two readings.
+            summaries.dedup_by(|a, b| a.name == b.name);
+        }
+        for summary in &mut summaries {
+            summary.incidents = grouping.ids.get(&summary.name.0).cloned().unwrap_or_default();
+            summary.lost += grouping.further_losses.get(&summary.name.0).copied().unwrap_or(0);
         }
         let lost = survey.losses.iter().filter(|service| is_visible(service)).count();
         let lost = lost + grouping.further_losses.values().sum::<usize>();

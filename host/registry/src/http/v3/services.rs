@@ -5,9 +5,8 @@ use crate::http::ops::{checker, condition, service, subscribers};
 use crate::http::router::{HttpResult, Table};
 use crate::http::survey::causes::Causes;
 use crate::http::survey::concerns::InstanceConcerns;
-use crate::http::survey::counts::SubscriberCounts;
 use crate::http::survey::situation::Survey;
-use crate::http::survey::{self, summary};
+use crate::http::survey::{self, StateView, states, summary};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::CheckProgress;
 use muster_api::views::{
@@ -17,7 +16,7 @@ use muster_api::views::{
 use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_core::ClientId;
 use muster_core::access::Action;
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{DecidedInstance, ServiceSnapshot};
 use muster_core::service::ServiceMetadata;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
@@ -36,39 +35,38 @@ async fn list(call: &Call<'_>) -> HttpResult {
 }
 
 async fn detail(call: &Call<'_>) -> HttpResult {
-    let snapshot = service::found(call.app, &forms::service(call)?)?;
+    let snapshot = states::find(call.app, &forms::service(call)?).await?;
     let key = snapshot.key.clone();
     let origins = call.app.naming.step(move |naming, now| naming.origins(now, &key)).await?;
-    let (causes, counts, survey) = tokio::join!(
-        Causes::fetch(call.app, &snapshot),
-        SubscriberCounts::fetch(call.app),
-        Survey::fetch(call.app)
-    );
-    let counts = counts?;
+    let (causes, view, survey) =
+        tokio::join!(Causes::fetch(call.app, &snapshot), StateView::fetch(call.app), Survey::fetch(call.app));
+    let view = view?;
     let survey = survey?;
     let concerns = InstanceConcerns::fetch(call.app, &survey, &snapshot.key).await;
-    let missing = MissingMember::merge([causes.missing, counts.missing(), concerns.missing].concat());
+    let missing =
+        MissingMember::merge([causes.missing, view.subscribers.missing(), concerns.missing].concat());
     let rules = call.app.published().check_rules();
-    let summary = summary::of(&snapshot, call.app.lists.protection(), &rules, &counts, &survey);
-    let instances = snapshot.instances.iter().map(|instance| ServiceInstance {
-        ip: instance.ip.to_string(),
-        port: instance.port,
-        cluster_name: instance.cluster.to_string(),
-        weight: instance.weight,
-        enabled: instance.enabled,
-        ephemeral: instance.ephemeral,
-        healthy: instance.healthy,
-        effective_healthy: !snapshot.is_held_back(instance)
-            && (snapshot.is_spared(instance)
-                || instance.is_shown_healthy(instance.enabled && summary.health.protected)),
-        check: CheckProgress {
-            concerns: concerns.value.of(instance),
-            ..CheckProgress::of(&snapshot, instance)
-        },
-        metadata: instance.metadata.clone(),
-        cause: causes.value.of(instance),
-        origin: Some(origins.of(instance)),
-    });
+    let mut summary = summary::of(&snapshot, call.app.lists.protection(), &rules, &view, &survey);
+    summary.removed = call.app.published().get(&snapshot.key).is_none();
+    let decision = snapshot.decide(&call.app.lists.query("", false));
+    let instances =
+        decision.instances.iter().map(|decided @ &DecidedInstance { instance, .. }| ServiceInstance {
+            ip: instance.ip.to_string(),
+            port: instance.port,
+            cluster_name: instance.cluster.to_string(),
+            weight: instance.weight,
+            enabled: instance.enabled,
+            ephemeral: instance.ephemeral,
+            healthy: instance.healthy,
+            effective_healthy: decided.is_effectively_healthy(),
+            check: CheckProgress {
+                concerns: concerns.value.of(instance),
+                ..CheckProgress::of(&snapshot, instance)
+            },
+            metadata: instance.metadata.clone(),
+            cause: causes.value.of(instance),
+            origin: Some(origins.of(instance)),
+        });
     let instances: Vec<_> = instances.collect();
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let writable = call.principal.allows(Action::Write, &(&snapshot.key).into());

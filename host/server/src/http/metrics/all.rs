@@ -43,11 +43,11 @@ metrics! { CURRENT:
     INSTANCES = Gauge "muster_instances" []
         "Registered instances";
     UNHEALTHY = Gauge "muster_unhealthy_instances" []
-        "Instances that are enabled and unhealthy";
+        "Instances that are enabled and unhealthy, without standbys; absent while the data is not current";
     SERVICES_DOWN = Gauge "muster_services_down" []
-        "Services without a healthy instance that have an enabled one, or lost one in the last hour";
+        "Services that are down, unless they were stopped in order; absent while the data is not current";
     SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
-        "Always 1: a service that `muster_services_down` counts; at most 1,000 services";
+        "Always 1: a service that is down; at most 1,000 services";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" []
         "Subscriptions of clients";
     CLIENTS = Gauge "muster_clients" []
@@ -127,7 +127,7 @@ metrics! { CURRENT:
     RAFT_TERM = Gauge "muster_raft_term" []
         "The current term";
     RAFT_ELECTIONS = Counter "muster_raft_elections_total" []
-        "Raft terms that began since startup, each an election with or without a winner";
+        "Raft terms since this member joined or rejoined, each an election with or without a winner";
     RAFT_LEADER = Gauge "muster_raft_leader" ["id", "address"]
         "Always 1; the labels identify the leader. Absent while none is known";
     RAFT_VOTERS = Gauge "muster_raft_voters" []

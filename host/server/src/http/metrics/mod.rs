@@ -7,6 +7,7 @@ mod all;
 mod daily;
 #[cfg(test)]
 mod docs;
+mod health;
 mod nacos;
 mod text;
 
@@ -14,6 +15,7 @@ use super::backup::BackupApi;
 use crate::log_dedup;
 use crate::status::{DurableStatus, StatusCollector};
 use crate::survey::agreement::AgreementMonitor;
+use health::HealthTotals;
 use http::StatusCode;
 use muster_access::AccessControl;
 use muster_api::members::DiskUsage;
@@ -22,14 +24,11 @@ use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks};
 use muster_config::ConfigService;
-use muster_core::ServiceKey;
-use muster_core::naming::{
-    DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters, Protection, ServiceStatus,
-};
+use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
 use muster_core::rollout::RolloutStage;
 use muster_dns::DnsResponder;
+use muster_events::HookStats;
 use muster_events::http::EventsApi;
-use muster_events::{Events, HookStats};
 use muster_lookup::{LookupHandle, LookupProgress};
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
@@ -40,11 +39,11 @@ use muster_protocols::http::router::{
 use muster_protocols::http::{HttpCall, reply};
 use muster_raft::Store;
 use muster_registry::http::NamingApi;
-use muster_registry::naming::PublishedServices;
+use muster_registry::http::survey::StateView;
 use muster_registry::udp::PushCounters;
 use muster_rollout::{CandidateView, RolloutHandle, RolloutView};
 use muster_wasm::{PluginInfo, PluginState};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use text::{Metric, Scrape};
@@ -100,9 +99,10 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         (naming.counters(), naming.distro_counters(), naming.fact_samples(), naming.source_silence(now))
     });
     let published = naming.published().clone();
-    let events = app.events.events.clone();
-    let measured =
-        tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published, &events)));
+    let measured = async {
+        let states = StateView::for_metrics(&app.registry, NAMING_TIMEOUT).await;
+        tokio::task::spawn_blocking(move || (machine::process(), HealthTotals::of(&published, &states))).await
+    };
     let (naming_counters, measured, durable) =
         tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.collector.durable());
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
@@ -123,7 +123,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         }
     }
     scrape.add_single(&all::LONGEST_STEP, naming.longest_step().as_secs_f64());
-    health.write(&mut scrape);
+    if let Some(health) = health {
+        health.write(&mut scrape);
+    }
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), naming.check_lateness());
     write_configs(&mut scrape, &app.configs);
     if let Some(migration) = app.configs.index().migration().current() {
@@ -172,44 +174,6 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         nacos::write(&mut scrape, &sources, &mut daily);
     }
     Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))
-}
-
-/// Maximum number of series of `muster_service_down`.
-const MAX_NAMED_SERVICES: usize = 1_000;
-
-struct HealthCounts {
-    unhealthy_instances: usize,
-    /// Sorted, so that all members name the same ones.
-    services_down: BTreeSet<ServiceKey>,
-}
-
-impl HealthCounts {
-    /// Visits every instance, so it runs on a blocking thread.
-    fn of(published: &PublishedServices, events: &Events) -> Self {
-        // A service whose providers have all died is empty, and is soon removed. Only its losses remain.
-        let losses: Vec<_> = events.history().losses().filter(|loss| !loss.is_replaced).cloned().collect();
-        let services_down = losses.iter().map(|loss| loss.service.clone()).collect();
-        let mut counts = Self { unhealthy_instances: 0, services_down };
-        for service in published.all() {
-            let summary = service.snapshot.summary(Protection::Off);
-            counts.unhealthy_instances += summary.unhealthy();
-            if summary.status == ServiceStatus::Down {
-                counts.services_down.insert(service.snapshot.key.clone());
-            } else if summary.status != ServiceStatus::Empty {
-                counts.services_down.remove(&service.snapshot.key);
-            }
-        }
-        counts
-    }
-
-    fn write(&self, scrape: &mut Scrape) {
-        scrape.add_single(&all::UNHEALTHY, self.unhealthy_instances);
-        scrape.add_single(&all::SERVICES_DOWN, self.services_down.len());
-        let mut series = scrape.metric(&all::SERVICE_DOWN);
-        for service in self.services_down.iter().take(MAX_NAMED_SERVICES) {
-            series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
-        }
-    }
 }
 
 fn write_configs(scrape: &mut Scrape, configs: &ConfigService) {

@@ -2,21 +2,26 @@
 
 use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
-use muster_api::overview::{ProblemCode as Code, Severity};
+use muster_api::overview::ProblemCode as Code;
 use muster_api::views::ServiceSummary;
 use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::Millis;
 use muster_core::concern::{Concern, ConcernKind};
 use muster_core::config::ConfigKey;
-use muster_core::naming::ServiceStatus;
+use muster_core::naming::{ServiceState, ServiceStatus};
 use std::collections::BTreeMap;
 
-/// Returns the problems of a service. `since` is when it got into its state; an empty service has such a
-/// time only if it was seen to lose its instances.
-pub(crate) fn of_service(service: &ServiceSummary, since: impl FnOnce() -> Option<Millis>) -> Vec<Problem> {
-    let problems =
-        [of_health(service, since), of_primaries(service), of_batches(service), of_unverified(service)];
+/// Returns the problems of a service. `since` is when it got into its state.
+pub(crate) fn of_service(service: &ServiceSummary, since: impl Fn() -> Option<Millis>) -> Vec<Problem> {
+    let dated = |problem: Problem| problem.with_since(since());
+    let problems = [
+        of_state(service).map(dated),
+        of_failures(service).map(dated),
+        of_primaries(service),
+        of_batches(service),
+        of_unverified(service),
+    ];
     let concerns = service.concerns.iter().map(|concern| of_concern(service, concern));
     problems.into_iter().chain(concerns).flatten().collect()
 }
@@ -46,7 +51,37 @@ fn of_concern(service: &ServiceSummary, concern: &Concern) -> Option<Problem> {
     Some(service_problem(service, code, &state, &explain_advice(service)).with_since(Some(concern.since)))
 }
 
-fn of_health(service: &ServiceSummary, since: impl FnOnce() -> Option<Millis>) -> Option<Problem> {
+/// Returns the problem of a service that is down, or idle although it has subscribers.
+fn of_state(service: &ServiceSummary) -> Option<Problem> {
+    let health = &service.health;
+    let revive = || {
+        let arguments = arguments(service);
+        let remedy = match health.total {
+            0 => "start its providers".to_owned(),
+            _ => format!("enable an instance, or give it a weight; see `muster instance list {arguments}`"),
+        };
+        format!("{remedy}; if it was stopped on purpose, run `muster service retire {arguments}`")
+    };
+    let lack = if health.total == 0 { "no instances" } else { "no enabled instance with a weight" };
+    let (code, state, advice) = match health.state? {
+        ServiceState::Down if health.status == ServiceStatus::Empty => {
+            (Code::ServiceDown, format!("is down: it has {lack}"), revive())
+        }
+        ServiceState::Down => {
+            (Code::ServiceDown, "is down: no instance works".to_owned(), explain_advice(service))
+        }
+        ServiceState::Idle if service.subscribers > 0 && !health.may_be_empty => (
+            Code::ServiceEmpty,
+            format!("has subscribers but {lack}"),
+            format!("check the name that its subscribers use, or {}", revive()),
+        ),
+        _ => return None,
+    };
+    Some(service_problem(service, code, &state, &advice))
+}
+
+/// Returns the problem of a service's failing instances, unless its being down says it all.
+fn of_failures(service: &ServiceSummary) -> Option<Problem> {
     let explain = || explain_advice(service);
     let health = &service.health;
     let failing =
@@ -59,25 +94,15 @@ fn of_health(service: &ServiceSummary, since: impl FnOnce() -> Option<Millis>) -
             format!("{}; clients still get them, because none passes their check", failing()),
             format!("{}; if the check is wrong, see `muster check list`", explain()),
         ),
-        ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), explain()),
         ServiceStatus::Degraded if health.protected => (
             Code::ServiceProtected,
             format!("{}; its protection threshold lists them as healthy", failing()),
             explain(),
         ),
         ServiceStatus::Degraded => (Code::ServiceDegraded, failing(), explain()),
-        ServiceStatus::Empty if service.subscribers > 0 => (
-            Code::ServiceEmpty,
-            "has subscribers but no enabled instance".to_owned(),
-            "start its providers, or check the name that its subscribers use".to_owned(),
-        ),
-        ServiceStatus::Empty | ServiceStatus::Healthy => return None,
+        ServiceStatus::Down | ServiceStatus::Empty | ServiceStatus::Healthy => return None,
     };
-    let mut problem = service_problem(service, code, &state, &advice).with_since(since());
-    if code == Code::ServiceEmpty && problem.since.is_some() {
-        problem.severity = Severity::Critical;
-    }
-    Some(problem)
+    Some(service_problem(service, code, &state, &advice))
 }
 
 /// Returns the problem of a service that declares a single primary, and has none or several.

@@ -11,8 +11,10 @@ use muster_api::explain::{
 use muster_base::clock::Clock;
 use muster_core::Instance;
 use muster_core::facts::{FACT_PREFIX, KEY_STALE};
+use muster_core::instance_health::Health;
 use muster_core::naming::{
-    self, ExclusionStep, HealthExplanation, InstanceQuery, Protection, ServiceSnapshot, ThresholdCheck,
+    self, Calls, Decision, ExclusionStep, HealthExplanation, InstanceQuery, Protection, ServiceSnapshot,
+    ThresholdCheck,
 };
 use serde_json::Number;
 use std::sync::Arc;
@@ -62,6 +64,8 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Instanc
         check_port: found.check_port.filter(|port| *port != found.instance.port),
         skipped_batch: found.is_skipped_batch,
         spared: false,
+        standby: false,
+        unready: false,
         published_facts: facts.collect(),
         facts_stale: metadata.get(KEY_STALE).is_some(),
         overrides: None,
@@ -117,17 +121,17 @@ pub(super) fn add_list_state(
     query: &InstanceQuery<'_>,
     instance: &Instance,
 ) {
-    let trace = snapshot.trace(query);
-    let is_same_instance = |other: &Arc<Instance>| {
-        other.ip == instance.ip && other.port == instance.port && other.cluster == instance.cluster
+    let Decision { instances, threshold } = snapshot.decide(query);
+    let id = instance.metadata_id();
+    let Some(decided) = instances.iter().find(|one| one.instance.metadata_id() == id) else {
+        return;
     };
-    let mut entries = snapshot.instances.iter().zip(trace.exclusions);
-    let Some((listed, excluded_by)) = entries.find(|(other, _)| is_same_instance(other)) else { return };
-    let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
-    view.protection = Some(protection(query.protection, trace.threshold));
-    view.spared = snapshot.is_spared(listed);
-    let is_admitted = !snapshot.is_held_back(listed);
-    view.effective_healthy = Some(is_admitted && (view.spared || listed.is_shown_healthy(protected)));
+    let excluded_by = decided.calls.exclusion();
+    view.protection = Some(protection(query.protection, threshold));
+    view.spared = decided.calls == Calls::Spared;
+    view.standby = decided.health == Health::Standby;
+    view.unready = decided.is_unready();
+    view.effective_healthy = Some(decided.is_effectively_healthy());
     view.list = Some(ListPresence { shown: excluded_by.is_none(), left_out_by: excluded_by.map(step_kind) });
 }
 

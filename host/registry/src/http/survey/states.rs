@@ -1,0 +1,77 @@
+//! Gives every view the same inputs for the states of services.
+
+use super::counts::SubscriberCounts;
+use crate::http::NamingApi;
+use crate::http::error::ApiError;
+use crate::http::ops::service;
+use muster_core::ServiceKey;
+use muster_core::events::ServiceStates;
+use muster_core::naming::{ServiceSnapshot, ServiceState};
+use std::sync::Arc;
+
+/// The states of services as this member knows them.
+pub struct StateView {
+    pub(super) states: ServiceStates,
+    pub(crate) subscribers: SubscriberCounts,
+}
+
+impl StateView {
+    /// Reads the lapses, and asks the other members for their subscribers.
+    pub(crate) async fn fetch(app: &NamingApi) -> Result<Self, ApiError> {
+        let subscribers = SubscriberCounts::fetch(app).await?;
+        Ok(Self { states: states(app), subscribers })
+    }
+
+    /// Like the views, but counts subscribers only while they can decide a state, and only for `patience`.
+    pub async fn for_metrics(app: &NamingApi, patience: std::time::Duration) -> Self {
+        let mut subscribers = SubscriberCounts::default();
+        if states(app).lapsed().next().is_some() {
+            subscribers = SubscriberCounts::fetch_within(app, patience).await;
+        }
+        Self { states: states(app), subscribers }
+    }
+
+    /// Returns whether this member's data is current. If not, every state is unknown.
+    pub const fn is_current(&self) -> bool {
+        self.states.is_current()
+    }
+
+    /// Returns the state of a service.
+    pub fn of(&self, service: &ServiceSnapshot) -> ServiceState {
+        self.states.of(service, self.subscribers.of(&service.key) > 0)
+    }
+
+    /// Returns whether a service would be down even without subscribers, so it was not stopped in order.
+    pub fn has_failed(&self, service: &ServiceSnapshot) -> bool {
+        self.states.of(service, false) == ServiceState::Down
+    }
+
+    /// Returns an empty snapshot of each service that no longer `exists`, but is down or has subscribers.
+    pub fn removed(
+        &self,
+        exists: impl Fn(&ServiceKey) -> bool,
+    ) -> impl Iterator<Item = Arc<ServiceSnapshot>> {
+        self.states.lapsed().filter(move |key| !exists(key)).filter_map(|key| self.missed(key))
+    }
+
+    fn missed(&self, key: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
+        let removed = self.states.removed(key)?;
+        (self.subscribers.of(key) > 0 || self.has_failed(&removed)).then(|| Arc::new(removed))
+    }
+}
+
+/// Returns the lapses that this member has now.
+pub(super) fn states(app: &NamingApi) -> ServiceStates {
+    app.situation.history.read().states(app.clock.date(), app.status.data_current.failure().is_none())
+}
+
+/// Returns a service, also one that was [removed](StateView::removed), or 404.
+pub(crate) async fn find(app: &NamingApi, key: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
+    if app.lists.current(key)?.is_none()
+        && states(app).lapse(key).is_some()
+        && let Some(removed) = StateView::fetch(app).await?.missed(key)
+    {
+        return Ok(removed);
+    }
+    service::found(app, key)
+}

@@ -1,0 +1,47 @@
+//! The metrics of unhealthy instances, and of services that are down.
+
+use super::all;
+use super::text::Scrape;
+use muster_core::ServiceKey;
+use muster_core::naming::{Protection, ServiceState};
+use muster_registry::http::survey::StateView;
+use muster_registry::naming::PublishedServices;
+use std::collections::BTreeSet;
+
+/// Maximum number of series of `muster_service_down`.
+const MAX_NAMED_SERVICES: usize = 1_000;
+
+#[derive(Default)]
+pub(super) struct HealthTotals {
+    unhealthy_instances: usize,
+    /// Sorted, so that all members name the same ones.
+    down: BTreeSet<ServiceKey>,
+    /// Those of `down` that were not stopped in order.
+    failed: usize,
+}
+
+impl HealthTotals {
+    /// Returns `None` if this member's data is not current, since alerts take the maximum of all members.
+    /// Visits every instance, so it runs on a blocking thread.
+    pub(super) fn of(published: &PublishedServices, states: &StateView) -> Option<Self> {
+        let mut totals = states.is_current().then(Self::default)?;
+        let existing = published.all().into_iter().map(|service| service.snapshot.clone());
+        for service in existing.chain(states.removed(|key| published.get(key).is_some())) {
+            let state = states.of(&service);
+            totals.unhealthy_instances += service.summary(Protection::Off, state).unhealthy();
+            if state == ServiceState::Down && totals.down.insert(service.key.clone()) {
+                totals.failed += usize::from(states.has_failed(&service));
+            }
+        }
+        Some(totals)
+    }
+
+    pub(super) fn write(&self, scrape: &mut Scrape) {
+        scrape.add_single(&all::UNHEALTHY, self.unhealthy_instances);
+        scrape.add_single(&all::SERVICES_DOWN, self.failed);
+        let mut series = scrape.metric(&all::SERVICE_DOWN);
+        for service in self.down.iter().take(MAX_NAMED_SERVICES) {
+            series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
+        }
+    }
+}
