@@ -1,17 +1,18 @@
-//! `muster instance wait`: waits for a pass of an instance's current registration.
+//! `muster instance wait`: waits for a pass of a probe that starts after the command.
 
 use super::instance_args::InstanceArgs;
 use crate::arguments::deadline;
 use crate::durations::format_duration;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line, warn};
-use muster_api::explain::ExplainInstance;
+use muster_api::explain::{ExplainInstance, InstanceExplanation};
 use muster_api::naming::InstanceState;
 use muster_base::escape;
 use muster_command::service_client::ServiceClient;
 use muster_core::check_state::CheckState;
+use muster_core::plugin::Outcome;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request. Behind a load balancer, the next one may reach a member that works.
@@ -58,7 +59,7 @@ fn obstacle(instance: &InstanceState) -> Option<&'static str> {
         return Some("it is retained, and its client has yet to register again");
     }
     Some(match instance.check.check_state {
-        None => "no check covers it, or a member runs a release before 0.7.0; see `muster check list`",
+        None => "no check covers it; see `muster check list`",
         Some(CheckState::Unknown) => "its state needs a newer release of this command",
         Some(CheckState::Failing) => "it fails its check",
         Some(CheckState::Pending) if instance.check.unverified => "its check gives no verdicts",
@@ -88,7 +89,11 @@ fn is_temporary(error: &NodeError) -> bool {
 }
 
 /// Reads through a barrier, so that a member which is cut off cannot report an outdated pass.
-async fn poll(target: &InstanceArgs, client: &ServiceClient<'_>) -> Result<Progress, Failure> {
+async fn poll(
+    target: &InstanceArgs,
+    client: &ServiceClient<'_>,
+    started_at: Instant,
+) -> Result<Progress, Failure> {
     let state = match timeout(REQUEST_TIMEOUT, client.current_state_with_overrides()).await {
         Ok(Err(failure)) if is_temporary(&failure.error) => {
             return Ok(Progress::Unknown(failure.to_string()));
@@ -100,24 +105,61 @@ async fn poll(target: &InstanceArgs, client: &ServiceClient<'_>) -> Result<Progr
     if let Some(reason) = instances.iter().copied().find_map(obstacle) {
         return Ok(Progress::Waiting(reason));
     }
-    if instances.iter().any(|instance| instance.values.weight <= 0.0) {
+    if instances.is_empty() {
+        return Ok(Progress::Unregistered);
+    }
+    // A process that restarts without deregistering keeps the pass of its predecessor.
+    let waited = started_at.elapsed();
+    let progress = explain(target, client, true)
+        .await
+        .map_or_else(Progress::Unknown, |explanation| judge_verdict(&explanation, waited));
+    if progress == Progress::Ready && instances.iter().any(|instance| instance.values.weight <= 0.0) {
         warn("the instance has the weight 0, so consumers do not call it");
     }
-    Ok(if instances.is_empty() { Progress::Unregistered } else { Progress::Ready })
+    Ok(progress)
 }
 
-/// Describes the last verdict, which the node requests from the probing member. `None` without a check.
-async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Option<String> {
-    let (ip, port) = target.address.clone();
-    let request = ExplainInstance { service: client.service(), ip, port, aggregation: None, refresh: None };
-    let explanation = match timeout(REQUEST_TIMEOUT, client.server.call(&request)).await {
-        Ok(Ok(response)) => response.data,
-        Ok(Err(failure)) => return Some(format!("not known: {failure}")),
-        Err(_) => return Some(format!("not known: {NO_RESPONSE}")),
+/// Accepts only a pass whose probe cannot have started before the time `waited`.
+fn judge_verdict(explanation: &InstanceExplanation, waited: Duration) -> Progress {
+    const NO_NEW_PROBE: Progress = Progress::Waiting("it has yet to pass a new probe");
+    let Some(last) = explanation.probe.as_ref().and_then(|probe| probe.last.as_ref()) else {
+        return NO_NEW_PROBE;
     };
-    if let Some(missing) = explanation.missing_members.first() {
-        return Some(format!("not known: member {}: {}", missing.member, missing.reason));
+    if ![Outcome::Passed, Outcome::Warning].map(Into::into).contains(&last.outcome) {
+        return Progress::Waiting("it has not passed its last probe");
     }
+    let age = explanation.time.saturating_sub(last.time);
+    let probe_timeout = explanation.profile.timeout.value.as_u64().unwrap_or(u64::MAX);
+    if Duration::from_millis(age.saturating_add(probe_timeout)) < waited {
+        Progress::Ready
+    } else {
+        NO_NEW_PROBE
+    }
+}
+
+/// Returns the explanation of the probing member, or why there is none.
+async fn explain(
+    target: &InstanceArgs,
+    client: &ServiceClient<'_>,
+    refresh: bool,
+) -> Result<InstanceExplanation, String> {
+    let (ip, port) = target.address.clone();
+    let refresh = refresh.then_some(true);
+    let request = ExplainInstance { service: client.service(), ip, port, aggregation: None, refresh };
+    let response = timeout(REQUEST_TIMEOUT, client.server.call(&request)).await.map_err(|_| NO_RESPONSE)?;
+    let explanation = response.map_err(|failure| failure.to_string())?.data;
+    match explanation.missing_members.first() {
+        Some(missing) => Err(format!("member {}: {}", missing.member, missing.reason)),
+        None => Ok(explanation),
+    }
+}
+
+/// Describes the last verdict. `None` without a check.
+async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Option<String> {
+    let explanation = match explain(target, client, false).await {
+        Ok(explanation) => explanation,
+        Err(reason) => return Some(format!("not known: {reason}")),
+    };
     let Some(last) = explanation.probe?.last else { return Some("none yet".into()) };
     let age = format_duration(explanation.time.saturating_sub(last.time));
     let separator = if last.message.is_empty() { "" } else { ": " };
@@ -131,8 +173,9 @@ async fn until_ready<'a>(
     client: &mut ServiceClient<'a>,
     last: &mut Option<Progress>,
 ) -> Result<(), Failure> {
+    let started_at = Instant::now();
     loop {
-        let progress = poll(target, client).await?;
+        let progress = poll(target, client, started_at).await?;
         if progress == Progress::Ready {
             return Ok(());
         }

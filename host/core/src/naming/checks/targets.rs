@@ -80,14 +80,26 @@ impl HealthChecks {
     /// Advances the next probe of an instance that has registered again, and so needs a fresh pass.
     pub(in crate::naming) fn follow_registration(&mut self, now: Millis, id: TargetId, instance: &Instance) {
         let registration = instance.check.registration;
-        let Some(probe) = self.probes.get(id).filter(|_| registration.is_some()) else { return };
-        let earliest = self.earliest_start(now, probe.group);
-        let Some(probe) = self.probes.get_mut(id) else { return };
-        // A client that registers without pause must not be probed without pause.
-        let Some(due) = probe.state.last.as_ref().map(|(at, _)| earliest.max(*at + STARTUP_INTERVAL)) else {
+        if registration.is_some() && self.probes.get(id).is_some_and(|one| one.registration != registration) {
+            self.advance_probe(now, id);
+        }
+    }
+
+    /// Advances the next probe of a target whose last verdict is too old for a caller.
+    pub(in crate::naming) fn refresh(&mut self, now: Millis, id: TargetId) {
+        if self.checks_here(id) && self.probes.get(id).is_some_and(|probe| !probe.is_running()) {
+            self.advance_probe(now, id);
+        }
+    }
+
+    /// Makes a target due a second after its last verdict, so that no client has it probed without pause.
+    pub(super) fn advance_probe(&mut self, now: Millis, id: TargetId) {
+        let Some(earliest) = self.probes.get(id).map(|probe| self.earliest_start(now, probe.group)) else {
             return;
         };
-        if probe.registration != registration && due < probe.due {
+        let Some(probe) = self.probes.get_mut(id) else { return };
+        let due = probe.state.last.as_ref().map(|(at, _)| earliest.max(*at + STARTUP_INTERVAL));
+        if let Some(due) = due.filter(|due| *due < probe.due) {
             probe.due = due;
             self.timers.insert(due, Timer::Probe(id));
         }

@@ -4,7 +4,8 @@ use super::probe::{DueAction, ProbeTarget};
 use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
 use crate::check_state::STARTUP_INTERVAL;
-use crate::health::CheckProfile;
+use crate::check_timing;
+use crate::health::{CheckProfile, VerdictCounts};
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
 use crate::plugin::Verdict;
@@ -234,8 +235,21 @@ impl HealthChecks {
                 self.report_gap(now, id, subject);
             }
             self.update_facts(id, subject, &check, is_healthy);
+            if has_passed || verdict.outcome.is_failure() {
+                self.confirm_soon(now, id, &check);
+            }
         } else {
             self.forget_probes(id);
+        }
+    }
+
+    /// Repeats a probe that contradicts the instance's health after a second, unless probes are queued.
+    /// The default interval of `--readiness` would otherwise take 15 s for three failures.
+    fn confirm_soon(&mut self, now: Millis, id: TargetId, check: &ResolvedCheck) {
+        let is_confirming = self.state(id).is_some_and(|state| state.counts != VerdictCounts::default());
+        let has_default_interval = || check_timing::interval(&check.selected.settings.metadata).is_none();
+        if is_confirming && check.coverage.readiness && has_default_interval() && self.probes.waiting() == 0 {
+            self.advance_probe(now, id);
         }
     }
 

@@ -1,10 +1,12 @@
 //! Read-only views of the naming state for operators.
 
+use crate::check_state::CheckState;
 use crate::cluster::NodeId;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::named_check::CheckSource;
+use crate::naming::TargetId;
 use crate::naming::last_contact::ContactSource;
 use crate::naming::lists::draft::with_overlay;
 use crate::naming::registry::Publication;
@@ -26,6 +28,8 @@ pub struct PublisherView {
 /// Explains the health of an instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HealthExplanation {
+    /// Its target, if a check probes it.
+    pub target: Option<TargetId>,
     /// The instance with its overlay applied.
     pub instance: Arc<Instance>,
     /// The effective checker; `None` for an ephemeral instance that is not checked.
@@ -171,6 +175,14 @@ impl Naming {
         }
     }
 
+    /// Advances the next probe of an explained instance that is passing, to at most one per second.
+    pub fn refresh_verdict(&mut self, now: Millis, explanation: &HealthExplanation) {
+        let is_passing = explanation.instance.check_state() == Some(CheckState::Passing);
+        if let Some(target) = explanation.target.filter(|_| is_passing) {
+            self.checks.refresh(now, target);
+        }
+    }
+
     /// Explains the health of the instance at `ip:port`, if it exists.
     pub fn explain(
         &self,
@@ -209,6 +221,7 @@ impl Naming {
             check_source: check.source,
             profile,
             origins,
+            target,
             probe: target.and_then(|id| self.checks.state(id)).cloned(),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),

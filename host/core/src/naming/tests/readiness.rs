@@ -82,6 +82,33 @@ fn broken_release_fails_after_the_startup_and_never_triggers_the_threshold() {
 }
 
 #[test]
+fn contradicting_probe_is_repeated_after_a_second_unless_the_binding_sets_the_interval() {
+    let mut slow = readiness("HTTP");
+    slow.settings.metadata = crate::check_timing::to_metadata([Some(5_000), None, None, None]);
+    for (check, is_quick) in [(readiness("HTTP"), true), (slow, false)] {
+        let mut node = node(check);
+        node.run_probes(8_000, |port| if port == 1 { Outcome::Failed } else { Outcome::Passed });
+        assert_eq!(node.state(1) == Failing, is_quick);
+        node.run_failing(&[1]);
+        node.run_probes(8_000, |_| Outcome::Passed);
+        assert_eq!(node.state(1) == Passing, is_quick);
+    }
+}
+
+#[test]
+fn refresh_probes_a_passing_instance_at_most_once_a_second() {
+    let mut node = node(readiness("HTTP"));
+    let explain = |node: &TestNode| node.naming.explain(node.now, &web(), IP, 1).unwrap();
+    let before = explain(&node).probe.unwrap().runs;
+    for _ in 0..100 {
+        let explanation = explain(&node);
+        node.step(|naming, now| naming.refresh_verdict(now, &explanation));
+        node.run_probes(100, |_| Outcome::Passed);
+    }
+    assert!((9..=11).contains(&(explain(&node).probe.unwrap().runs - before)));
+}
+
+#[test]
 fn shared_failure_prefers_the_instances_that_have_passed() {
     let mut node = node(readiness("HTTP"));
     node.run_failing(&[1, 2]);

@@ -46,6 +46,9 @@ pub(crate) struct ExplainInstanceQuery {
     service: ServiceKey,
     ip: String,
     port: u16,
+    /// Whether to advance its next probe. Release 0.7.0 ignores this.
+    #[serde(default)]
+    refresh: bool,
 }
 
 /// Describes a subscriber and the list that it asks for.
@@ -72,7 +75,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
 async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
-    let query = ExplainInstanceQuery { service, ip: ip.to_owned(), port };
+    let refresh = call.params.flag("refresh", call.bool_syntax())?.unwrap_or(false);
+    let query = ExplainInstanceQuery { service, ip: ip.to_owned(), port, refresh };
     let peers = &call.app.peers;
     let aggregation = forms::aggregation(call)?;
     let (found, mut view) = explain_instance(call.app, &query).await?;
@@ -146,8 +150,15 @@ async fn explain_instance(
     app: &NamingApi,
     query: &ExplainInstanceQuery,
 ) -> Result<(HealthExplanation, InstanceExplanation), ApiError> {
-    let ExplainInstanceQuery { service, ip, port } = query.clone();
-    let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
+    let ExplainInstanceQuery { service, ip, port, refresh } = query.clone();
+    let step = app.naming.step(move |naming, now| {
+        let found = naming.explain(now, &service, &ip, port)?;
+        if refresh {
+            naming.refresh_verdict(now, &found);
+        }
+        Some(found)
+    });
+    let found = step.await?;
     let found = found.ok_or_else(|| {
         ApiError::not_found(
             codes::INSTANCE_NOT_FOUND,
@@ -211,7 +222,7 @@ pub(crate) async fn respond_subscriber(
 
 /// Explains a list with this node's instances and filters.
 async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<ListSelection, ApiError> {
-    let snapshot = crate::http::ops::service::found(app, &list.service)?;
+    let snapshot = crate::http::survey::states::find(app, &list.service).await?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
     let connection = match &list.client {
         Some(ClientId::Connection(id)) => app.grpc.connection(id),

@@ -281,6 +281,7 @@ mod tests {
         let (profile, origins) =
             CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
         let found = HealthExplanation {
+            target: None,
             instance: Arc::new(Instance::new("10.0.0.5", 3306)),
             checker: Some("TCP".into()),
             is_skipped_batch: false,
