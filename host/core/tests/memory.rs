@@ -138,6 +138,7 @@ impl Survivor {
                 version,
                 state,
                 disconnected: false,
+                deregistered: false,
                 retained_for: None,
             }];
             self.naming.receive(self.now, Self::PEER, DistroMessage::Sync { seq: 1, records });

@@ -51,6 +51,9 @@ pub struct PublicationRecord {
     /// Marks a removal as [`RemovalReason::Disconnected`]. Older members ignore this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disconnected: bool,
+    /// Marks a removal as [`RemovalReason::Deregistered`]. Older members ignore this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deregistered: bool,
     /// For how much longer its holder retains it, if that member has lost its connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_for: Option<Millis>,
@@ -98,6 +101,17 @@ pub enum RemovalReason {
     /// One node saw its heartbeat time out. A node that still receives heartbeats may object.
     #[serde(rename = "silent")]
     Expired,
+    /// A client deregistered its address over another connection. It is sent as `Expired`, because a node
+    /// that still holds its own connection may object.
+    #[serde(rename(serialize = "silent"), skip_deserializing)]
+    Deregistered,
+}
+
+impl RemovalReason {
+    /// Returns whether the publication has ended without a deregistration.
+    pub const fn is_loss(self) -> bool {
+        matches!(self, Self::Disconnected | Self::Expired)
+    }
 }
 
 #[cfg(test)]
@@ -121,6 +135,7 @@ mod tests {
                 version,
                 state,
                 disconnected: false,
+                deregistered: false,
                 retained_for: None,
             };
             let text = serde_json::to_string(&record).unwrap();

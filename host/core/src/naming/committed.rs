@@ -85,8 +85,10 @@ impl Naming {
 
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
-        self.inherited.remove(&(service.clone(), id.clone()));
         let overlay = if let Some(Row::Overlay(overlay)) = row { Some(overlay) } else { None };
+        let key = (service.clone(), id.clone());
+        self.inherited.remove(&key);
+        self.follow_overrides(&key, overlay.as_ref());
         self.checks.follow_overlay(now, self.registry.view(service), &id, overlay.as_ref());
         self.registry.note_overlay_change(service, &id);
         match overlay {

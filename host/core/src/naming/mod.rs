@@ -103,6 +103,8 @@ pub struct Naming {
     orphans: BTreeMap<RowKey, Millis>,
     /// Overlays that were inherited from seeds and are not committed yet, by `ip:port:cluster`.
     inherited: BTreeSet<(ServiceKey, String)>,
+    /// By `ip:port:cluster`.
+    ending_overrides: BTreeMap<(ServiceKey, String), overrides::EndingOverrides>,
     clean_at: Option<Millis>,
     /// The empty services that the running cleanup has yet to look at.
     to_clean: Vec<ServiceKey>,
@@ -144,6 +146,7 @@ impl Naming {
             effects: Vec::new(),
             orphans: BTreeMap::new(),
             inherited: BTreeSet::new(),
+            ending_overrides: BTreeMap::new(),
             clean_at: None,
             to_clean: Vec::new(),
             sweep_at: None,

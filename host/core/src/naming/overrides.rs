@@ -4,8 +4,19 @@ use super::{Effect, Naming};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay, VERDICT_KEYS};
 use crate::persist::Command;
+use crate::time::Millis;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+
+/// Time for which the removal of a deregistered instance's overrides is repeated.
+const END_RETRY_TIME: Millis = Millis::from_secs(60);
+
+/// The overrides of a deregistered instance, until their removal is committed.
+#[derive(Debug)]
+pub(super) struct EndingOverrides {
+    since: Millis,
+    overrides: Overlay,
+}
 
 /// An instance as its client registered it, and the values that operators set instead.
 #[derive(Clone, Debug, PartialEq)]
@@ -86,27 +97,57 @@ impl Naming {
     }
 
     /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do
-    /// not apply to the next process at that address. Those of an instance that is still published stay. If
-    /// the proposal fails, they expire like those of a lost instance.
-    pub(super) fn end_overrides(&mut self, service: &ServiceKey, instances: &[Arc<Instance>]) {
-        if !self.registry.overlays.contains_key(service) {
-            return;
-        }
-        let mut ended = HashMap::new();
-        for instance in instances {
-            let metadata_id = instance.metadata_id();
-            if let overlay @ Some(_) = self.overlay_without(service, &metadata_id, &OverrideField::ALL) {
-                let command = Command::SetOverlay { service: service.clone(), metadata_id, overlay };
-                ended.insert(instance.sort_key(), command);
-            }
-        }
+    /// not apply to the next process at that address. They stay for an instance that is still published,
+    /// unless that publication's precedence is above `newest`, so that it has arrived since.
+    pub(super) fn end_overrides(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+        newest: u64,
+    ) {
+        let Some(overlays) = self.registry.overlays.get(service) else { return };
+        let overrides = |instance: &Instance| operator_part(overlays.get(&instance.metadata_id())?);
+        let mut ended: HashMap<_, _> =
+            instances.iter().filter_map(|one| Some((one.sort_key(), overrides(one)?))).collect();
         if let Some(entry) = self.registry.services.get(service).filter(|_| !ended.is_empty()) {
-            for instance in entry.instances() {
+            let earlier = entry.publications.iter().filter(|(_, one)| one.precedence <= newest);
+            for instance in earlier.flat_map(|(_, one)| one.instances.iter()) {
                 ended.remove(&instance.sort_key());
             }
         }
-        let commands = instances.iter().filter_map(|instance| ended.remove(&instance.sort_key()));
-        self.effects.extend(commands.map(|command| Effect::Propose { command, transitions: Vec::new() }));
+        let ended =
+            instances.iter().filter_map(|one| Some((one.metadata_id(), ended.remove(&one.sort_key())?)));
+        for (id, overrides) in ended.collect::<Vec<_>>() {
+            self.effects.extend(self.removal_of_overrides(service, &id));
+            self.ending_overrides.insert((service.clone(), id), EndingOverrides { since: now, overrides });
+        }
+    }
+
+    /// Repeats the removals that are still not committed, since the leader may have lost a proposal.
+    pub(super) fn retry_ending_overrides(&mut self, now: Millis) {
+        self.ending_overrides.retain(|_, ending| now.since(ending.since) < END_RETRY_TIME);
+        // A member that is behind may have missed both the removal and a later override.
+        if self.fitness.is_fresh() {
+            let removals =
+                self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
+            self.effects.extend(removals.collect::<Vec<_>>());
+        }
+    }
+
+    /// Gives up the removal of an instance's overrides once `overlay` has other ones, or none.
+    pub(super) fn follow_overrides(&mut self, key: &(ServiceKey, String), overlay: Option<&Overlay>) {
+        let has_changed =
+            |ending: &EndingOverrides| overlay.and_then(operator_part).as_ref() != Some(&ending.overrides);
+        if self.ending_overrides.get(key).is_some_and(has_changed) {
+            self.ending_overrides.remove(key);
+        }
+    }
+
+    fn removal_of_overrides(&self, service: &ServiceKey, id: &str) -> Option<Effect> {
+        let overlay = Some(self.overlay_without(service, id, &OverrideField::ALL)?);
+        let command = Command::SetOverlay { service: service.clone(), metadata_id: id.to_owned(), overlay };
+        Some(Effect::Propose { command, transitions: Vec::new() })
     }
 
     /// Returns an instance's overlay without the overrides of `fields`, or `None` if it has none of them.

@@ -3,6 +3,7 @@
 use crate::scripted::{Lists, Network, id, orders};
 use muster_core::cluster::{DistroMessage, NodeId, owner};
 use muster_core::naming::{Effect, Heartbeat, Naming, OriginKind};
+use muster_core::persist::{Command, MemoryRows};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::BTreeSet;
 
@@ -15,12 +16,26 @@ type List = Vec<(u16, u8)>;
 type History = Vec<List>;
 type Trio = Network<3, History>;
 
+/// Stands in a history for the proposal to remove the overrides of an instance.
+const END_OF_OVERRIDES: [(u16, u8); 1] = [(0, 0)];
+
 impl Lists for History {
     fn record(&mut self, effect: Effect) {
-        if let Effect::Publish(snapshot) = effect {
-            let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
-            self.push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
+        match effect {
+            Effect::Publish(snapshot) => {
+                let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
+                self.push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
+            }
+            Effect::Propose { command: Command::SetOverlay { .. }, .. } => self.push(END_OF_OVERRIDES.into()),
+            _ => {}
         }
+    }
+}
+
+/// The number of losses that a node has reported.
+impl Lists for usize {
+    fn record(&mut self, effect: Effect) {
+        *self += Self::from(matches!(effect, Effect::Lost(..)));
     }
 }
 
@@ -234,6 +249,52 @@ fn a_deregistration_after_a_failover_removes_the_retained_instance() {
             trio.advance(seconds);
             trio.assert_lists(1..3, &[]);
         }
+    }
+}
+
+#[test]
+fn a_deregistration_after_a_failover_is_no_loss_on_any_member() {
+    let mut network = Network::<3, usize>::joined();
+    let mut run = |node, work: &dyn Fn(&mut Naming, Millis)| {
+        network.now = network.now + Millis(500);
+        (0..3).for_each(|node| network.set_view(node, |_| true));
+        network.step(node, work);
+        while network.deliver_next(|_, _| false) {}
+    };
+    (0..3).for_each(|node| run(node, &Naming::load));
+    (0..90).for_each(|step| run(step % 3, &Naming::tick));
+    let [old, new] = [1, 2].map(|number| connection("a", number));
+    run(0, &|naming, now| naming.register(now, &old, &orders(), Instance::new(IP, 80)).unwrap());
+    run(0, &|naming, now| naming.retain_connection(now, &old));
+    run(1, &|naming, now| naming.deregister_at(now, &new, &orders(), Some((IP, 80))));
+    (0..18).for_each(|step| run(step % 3, &Naming::tick));
+    assert_eq!(network.nodes.each_ref().map(|naming| naming.counters().instances), [0; 3]);
+    assert_eq!(network.lists, [0; 3]);
+}
+
+#[test]
+fn a_deregistration_ends_a_drain_although_the_next_process_registers_during_the_inquiries() {
+    for is_owner_alive in [false, true] {
+        let mut trio = Trio::new();
+        trio.register(0, &connection("a", 1), &[(80, 1)]);
+        let drain = Command::PatchOverlay {
+            service: orders(),
+            metadata_id: format!("{IP}:80:DEFAULT"),
+            enabled: Some(false),
+            weight: None,
+            metadata: None,
+        };
+        for change in MemoryRows::default().run(&drain).1 {
+            trio.run(1, |naming, now| naming.apply_committed(now, change));
+        }
+        if !is_owner_alive {
+            trio.isolate_first();
+        }
+        trio.deregister(1, &connection("a", 2), 80);
+        trio.advance(1);
+        trio.register(2, &connection("a", 3), &[(80, 2)]);
+        trio.advance(4);
+        assert_eq!(trio.lists[1].contains(&END_OF_OVERRIDES.into()), !is_owner_alive);
     }
 }
 

@@ -15,7 +15,7 @@ impl Naming {
     /// Applies the record if it is newer. If it is older, the sender gets the newer one.
     pub(super) fn merge(&mut self, now: Millis, from: NodeId, record: PublicationRecord) {
         let Some(distro) = &mut self.distro else { return };
-        let PublicationRecord { key, version, state, disconnected, retained_for } = record;
+        let PublicationRecord { key, version, state, disconnected, deregistered, retained_for } = record;
         if version.is_too_far_ahead(distro.wall_time(now)) {
             distro.counters.future_records += 1;
             tracing::error!(
@@ -46,6 +46,9 @@ impl Naming {
             PublicationState::Removed(_) if disconnected => {
                 self.merge_removal(now, &key, version, RemovalReason::Disconnected);
             }
+            PublicationState::Removed(_) if deregistered => {
+                self.merge_removal(now, &key, version, RemovalReason::Deregistered);
+            }
             PublicationState::Removed(reason) => self.merge_removal(now, &key, version, reason),
             PublicationState::Live(instances) => self.merge_live(now, &key, version, instances, retained_for),
         }
@@ -53,7 +56,8 @@ impl Naming {
 
     fn merge_removal(&mut self, now: Millis, key: &PublicationKey, version: Version, reason: RemovalReason) {
         // An expiry is only an inference from silence, which direct contact with the client refutes.
-        let must_object = reason == RemovalReason::Expired && self.is_alive_locally(now, key);
+        let is_inferred = matches!(reason, RemovalReason::Expired | RemovalReason::Deregistered);
+        let must_object = is_inferred && self.is_alive_locally(now, key);
         self.put_version(now, key, version, Some(reason));
         if must_object {
             if matches!(key.client, ClientId::Connection(_))
@@ -66,7 +70,7 @@ impl Naming {
         if reason == RemovalReason::Withdrawn {
             self.withdraw_seed(now, &key.client, &key.service);
         }
-        if self.unpublish(now, &key.client, &key.service, reason != RemovalReason::Withdrawn).is_none() {
+        if self.unpublish(now, &key.client, &key.service, reason.is_loss()).is_none() {
             return;
         }
         tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
@@ -197,12 +201,21 @@ impl Naming {
 
     /// Removes a publication on this node's own authority.
     pub(in crate::naming) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
-        self.unpublish(now, &key.client, &key.service, true);
+        self.remove_as(now, key, WriteOrigin::Node);
+    }
+
+    /// Like [`Self::write_removal`], but it is no loss: a client has deregistered the address.
+    pub(in crate::naming) fn write_deregistration(&mut self, now: Millis, key: &PublicationKey) {
+        self.remove_as(now, key, WriteOrigin::OtherConnection);
+    }
+
+    fn remove_as(&mut self, now: Millis, key: &PublicationKey, origin: WriteOrigin) {
+        self.unpublish(now, &key.client, &key.service, origin.removal_reason().is_loss());
         if !self.is_local(&key.client) {
             self.drop_empty_client(&key.client);
         }
         if let Some(distro) = &mut self.distro {
-            distro.write(now, key.clone(), WriteOrigin::Node, false);
+            distro.write(now, key.clone(), origin, false);
         }
     }
 

@@ -106,6 +106,8 @@ pub(super) enum WriteOrigin {
     Disconnect,
     /// This node saw a heartbeat time out or resume.
     Node,
+    /// This node saw a client deregister the address over another connection.
+    OtherConnection,
 }
 
 impl WriteOrigin {
@@ -114,6 +116,7 @@ impl WriteOrigin {
             Self::Client => RemovalReason::Withdrawn,
             Self::Disconnect => RemovalReason::Disconnected,
             Self::Node => RemovalReason::Expired,
+            Self::OtherConnection => RemovalReason::Deregistered,
         }
     }
 }
@@ -151,7 +154,8 @@ impl Distro {
     /// write gets the next version after the known one, so it never overrides a client's write that is still
     /// in flight.
     fn write(&mut self, now: Millis, key: PublicationKey, origin: WriteOrigin, is_live: bool) -> Version {
-        let version = match (origin == WriteOrigin::Node).then(|| self.ledger.get(&key)).flatten() {
+        let is_inferred = matches!(origin, WriteOrigin::Node | WriteOrigin::OtherConnection);
+        let version = match is_inferred.then(|| self.ledger.get(&key)).flatten() {
             Some(known) => Version::new(known.version.stamp.saturating_add(1), self.id),
             None => self.clock.next(now, self.wall_time(now)),
         };
@@ -327,7 +331,7 @@ impl Naming {
                 self.client_writes += 1;
                 self.client_writes
             }
-            (None, WriteOrigin::Node) => return,
+            (None, WriteOrigin::Node | WriteOrigin::OtherConnection) => return,
         };
         if self.registry.set_precedence(client, service, precedence) {
             self.mark_changed(now, service);
@@ -429,8 +433,9 @@ impl Naming {
             None => PublicationState::Live(self.registry.find(&key.client, &key.service)?.instances.to_vec()),
         };
         let disconnected = entry.removed == Some(RemovalReason::Disconnected);
+        let deregistered = entry.removed == Some(RemovalReason::Deregistered);
         let retained_for = distro.retained.get(key).map(|until| until.since(now));
         let version = entry.version;
-        Some(PublicationRecord { key: key.clone(), version, state, disconnected, retained_for })
+        Some(PublicationRecord { key: key.clone(), version, state, disconnected, deregistered, retained_for })
     }
 }

@@ -74,8 +74,8 @@ pub(in crate::naming) enum Suspicion {
     Replaced,
     /// Its member has been absent too long.
     Expired,
-    /// A client has deregistered its address.
-    Deregistered,
+    /// A client has deregistered its address, when this was the highest precedence in the service.
+    Deregistered(u64),
 }
 
 impl Naming {
@@ -166,18 +166,21 @@ impl Naming {
         let is_orphan = |key: &PublicationKey| self.distro.is_none() || self.is_orphan(key);
         let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
             publications.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
-        orphans.iter().for_each(|key| self.remove_deregistered(now, key));
-        others.into_iter().for_each(|key| self.suspect(now, key, Suspicion::Deregistered));
+        let newest = entry.publications.iter().map(|(_, one)| one.precedence).max().unwrap_or_default();
+        orphans.iter().for_each(|key| self.remove_deregistered(now, key, newest));
+        others.into_iter().for_each(|key| self.suspect(now, key, Suspicion::Deregistered(newest)));
     }
 
-    fn remove_deregistered(&mut self, now: Millis, key: &PublicationKey) {
+    fn remove_deregistered(&mut self, now: Millis, key: &PublicationKey, newest: u64) {
         let publication = self
             .registry
             .publication(&key.client, &key.service)
             .map(|publication| publication.instances.clone());
-        self.remove_retained(now, key, "it was deregistered over another connection");
+        let PublicationKey { client, service } = key;
+        tracing::info!(%client, %service, "removed a registration that another connection has ended");
+        self.write_deregistration(now, key);
         if let Some(instances) = publication {
-            self.end_overrides(&key.service, &instances);
+            self.end_overrides(now, &key.service, &instances, newest);
         }
     }
 
@@ -225,7 +228,7 @@ impl Naming {
                     Suspicion::Replaced | Suspicion::Expired => {
                         self.remove_retained(now, key, "no member holds its connection");
                     }
-                    Suspicion::Deregistered => self.remove_deregistered(now, key),
+                    Suspicion::Deregistered(newest) => self.remove_deregistered(now, key, newest),
                 }
                 return false;
             }

@@ -22,6 +22,7 @@ impl TestNode {
             version: Version::new(1, NodeId(2)),
             state: PublicationState::Live(vec![Arc::new(at(port))]),
             disconnected: false,
+            deregistered: false,
             retained_for: None,
         };
         let sync = DistroMessage::Sync { seq: 1, records: vec![record] };

@@ -124,6 +124,31 @@ fn threshold_of_a_binding_protects_a_query_for_healthy_instances() {
 }
 
 #[test]
+fn lost_end_of_a_drain_is_repeated_until_the_overrides_change() {
+    let disable = |weight| Command::PatchOverlay {
+        service: web(),
+        metadata_id: at(1).metadata_id(),
+        enabled: Some(false),
+        weight,
+        metadata: None,
+    };
+    // A later override stays, also one that equals the ended one.
+    for (is_lost, later, is_enabled) in
+        [(true, None, true), (true, Some(disable(Some(2.0))), false), (false, Some(disable(None)), false)]
+    {
+        let mut node = node(readiness("HTTP"));
+        node.propose(disable(None));
+        node.drops_proposals = is_lost;
+        node.step(|naming, now| naming.deregister(now, &connection(1), &web()));
+        node.publish(3, vec![at(1)]);
+        later.into_iter().for_each(|command| node.propose(command));
+        node.drops_proposals = false;
+        node.run_failing(&[]);
+        assert_eq!(node.instance(1).enabled, is_enabled);
+    }
+}
+
+#[test]
 fn cold_start_is_down_after_two_minutes_despite_restarts() {
     let mut node = TestNode::new(NamingOptions::default());
     node.bind(namespace(), Some(readiness("HTTP")));
