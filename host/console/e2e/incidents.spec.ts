@@ -34,7 +34,7 @@ test('the outage of a zone is one incident, for a user without the audit log', a
   await expect(page.locator('.heading')).toContainText('2 of 10 services have no problem');
   await expect(page.locator('.incident dd')).toContainText([
     /Connection refused · 12 instances.*Connection lost · 3 instances/,
-    'Every service still has a healthy instance',
+    'No service is down',
     /4 applications: .*storefront/,
     'logging.properties was published by dana',
   ]);
@@ -45,7 +45,7 @@ test('the outage of a zone is one incident, for a user without the audit log', a
   await page.getByRole('link', { name: 'And 1 more' }).click();
   await expect(page.getByText('These are the services of one incident.')).toBeVisible();
   await expect(page.locator('[data-row]')).toHaveCount(8);
-  await expect(row(page, 'checkout')).toContainText(/Degraded.*Connection lost · 2 lost.*\d\d:\d\d2 \/ 4/);
+  await expect(row(page, 'checkout')).toContainText(/Warning.*Connection lost · 2 lost.*\d\d:\d\d2 \/ 4/);
   await saveBothSizes(page, 'zone-services');
 
   await page.getByRole('link', { name: 'All services' }).click();
@@ -76,6 +76,40 @@ test('an empty node offers the next steps', async ({ page }) => {
   await page.getByRole('button', { name: 'English' }).click();
   await expect(steps).toHaveText(['接入应用', '添加健康检查', '从 Nacos 导入']);
   await saveBothSizes(page, 'empty-node-zh');
+});
+
+test('a removed service that is down is named, and its page offers no changes', async ({ page }) => {
+  const node = await startNode(['naming.empty-service-interval = "1s"', 'naming.empty-service-expiry = "1s"']);
+  stops.push(() => page.goto('about:blank').finally(node.stop));
+  const metadata =
+    'preserved.heart.beat.interval=500,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=1500';
+  const form = { serviceName: 'ledger', ip: '127.9.0.8', port: 9, metadata };
+  await expect(await page.request.post(`${node.url}v3/admin/ns/instance`, { form })).toBeOK();
+  const detail = `${node.url}v3/admin/muster/services/detail?serviceName=ledger`;
+  await expect
+    .poll(async () => (await (await page.request.get(detail)).json()).data?.service, { timeout: 60_000 })
+    .toMatchObject({ state: 'down', removed: true });
+
+  await page.goto(node.url);
+  const headline = page.getByRole('heading', { level: 1 });
+  const main = page.getByRole('main');
+  await expect(headline).toHaveText('ledger is down');
+  await expect(main).toContainText('muster service retire ledger -n public');
+  await page.getByRole('link', { name: '1 down' }).click();
+  await expect(page.locator('[data-row]')).toHaveText([/ledger.*Down/]);
+  await row(page, 'ledger').getByRole('link').click();
+  await expect(main.getByRole('alert')).toContainText(/ledger is down.*muster service retire ledger -n public/);
+  await expect(page.locator('.heading').getByRole('button')).toHaveCount(0);
+  await expect(main).not.toContainText(/Health check|Settings/);
+  await expectAccessible(page);
+  await saveBothSizes(page, 'removed-service');
+  await main.getByRole('link', { name: /^Subscribers/ }).click();
+  await expect(main).toContainText('No client subscribes to this service');
+  await main.getByRole('link', { name: 'History' }).click();
+  await expect(main).toContainText('127.9.0.8:9 · Removed');
+  await page.getByRole('button', { name: 'English' }).click();
+  await page.goto(`${node.url}#/`);
+  await expect(headline).toHaveText('ledger 不可用');
 });
 
 test('blind checks, warnings and flapping are named although every instance is healthy', async ({ page }) => {

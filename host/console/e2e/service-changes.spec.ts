@@ -125,7 +125,7 @@ test('an instance that expires is reported, although the rest is healthy', async
   await expect(page.getByRole('heading', { level: 1 })).not.toContainText('healthy');
   await expect(row(page, 'cart')).toContainText('Heartbeats stopped');
   await lost.click();
-  await expect(row(page, 'cart')).toContainText(/Degraded.*1 lost.*1 \/ 2/);
+  await expect(row(page, 'cart')).toContainText(/Warning.*1 lost.*1 \/ 2/);
   await page.locator('[data-row]').click();
   await page.getByRole('link', { name: 'Show when' }).click();
   await expect(page.getByRole('main')).toContainText('127.9.0.7:9 · Removed');

@@ -9,7 +9,9 @@ import { incidents as t } from './incidentText';
 const SHOWN = 3;
 
 /** Lists the changes before an incident. Only a complete search can say that there were none. */
-export function ChangesBefore({ changes, count, complete }: Schemas['GroupedIncident']['before']): JSX.Element {
+export function ChangesBefore({ before, services }: Schemas['GroupedIncident']): JSX.Element {
+  const { changes, count, complete } = before;
+  const spansNamespaces = new Set(services.map(({ namespaceId }) => namespaceId)).size > 1;
   const [isExpanded, setExpanded] = useState(false);
   const shown = isExpanded ? changes : changes.slice(0, SHOWN);
   const more = t.moreChanges(count - shown.length);
@@ -21,7 +23,7 @@ export function ChangesBefore({ changes, count, complete }: Schemas['GroupedInci
           <p>
             <a href={changeHref(change)}>{changeTitle(change)}</a>
             {change.author && t.by(change.author)}
-            {change.namespaceId && (
+            {spansNamespaces && change.namespaceId && (
               <small class="muted">
                 {' · '}
                 <NamespaceName id={change.namespaceId} />

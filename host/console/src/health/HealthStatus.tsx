@@ -13,7 +13,10 @@ export const SERVICE_TONES: Record<ServiceState, Tone> = {
   down: 'bad',
   degraded: 'warning',
   ...CONCERN_TONES,
-  empty: 'muted',
+  unknown: 'muted',
+  missed: 'warning',
+  starting: 'accent',
+  idle: 'muted',
   healthy: 'good',
 };
 
@@ -26,18 +29,32 @@ export function ServiceStatus({ status }: { status: ServiceState }): JSX.Element
   return <Status tone={SERVICE_TONES[status]}>{health[status]}</Status>;
 }
 
-type Checked = Pick<Schemas['ServiceInstance'], 'healthy' | 'checkState' | 'unverified' | 'concerns'>;
+type Checked = Pick<
+  Schemas['ServiceInstance'],
+  'healthy' | 'checkState' | 'unverified' | 'standby' | 'unready' | 'concerns'
+>;
 
 export const INSTANCE_TONES = {
   unhealthy: 'bad',
+  unready: 'warning',
+  standby: 'muted',
   unverified: 'warning',
   ...CONCERN_TONES,
   pending: 'accent',
   healthy: 'good',
 } as const;
 
-export function instanceState({ healthy, checkState, unverified, concerns }: Checked): keyof typeof INSTANCE_TONES {
+export function instanceState({
+  healthy,
+  checkState,
+  unverified,
+  standby,
+  unready,
+  concerns,
+}: Checked): keyof typeof INSTANCE_TONES {
+  if (standby) return 'standby';
   if (!healthy) return 'unhealthy';
+  if (unready) return 'unready';
   if (unverified) return 'unverified';
   if (concerns?.[0]) return concerns[0].kind;
   return checkState === 'pending' ? 'pending' : 'healthy';

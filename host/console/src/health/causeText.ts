@@ -19,6 +19,7 @@ const BUNDLED: Record<string, string> = {
   'old-connection': '复用的连接没有响应',
   'off-limits': '地址不在允许检查的范围内',
   'client-certificate': '检查所用的客户端证书不可用',
+  'certificate-rejected': '检查所用的客户端证书被拒绝',
   'tls-setting': 'TLS 设置有误',
   'resolver-failed': '节点的域名解析失败',
   'resolver-timeout': '节点的域名解析超时',

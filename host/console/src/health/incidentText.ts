@@ -42,6 +42,23 @@ function chineseTitle(incident: Incident): string {
   return clauses.filter(Boolean).join('，');
 }
 
+const MAX_NAMES = 3;
+
+function englishDown(names: string[], count: number): string {
+  const all = count > names.length ? [...names, plural(count - names.length, 'other service')] : names;
+  return all.length === 1 ? `${all[0]} is down` : `${all.slice(0, -1).join(', ')} and ${all.at(-1)} are down`;
+}
+
+function chineseDown(names: string[], count: number): string {
+  return `${names.join('、')} ${count > names.length ? `等 ${number(count)} 个服务` : ''}不可用`;
+}
+
+/** Names the services of an incident that are down. Returns an empty text if there are none. */
+export function downTitle({ services, servicesDown }: Incident): string {
+  const names = services.filter(({ state }) => state === 'down').map(({ serviceName }) => serviceName);
+  return names.length > 0 ? tr(englishDown, chineseDown)(names.slice(0, MAX_NAMES), servicesDown) : '';
+}
+
 export const incidents = {
   title: tr(englishTitle, chineseTitle),
   by: tr(

@@ -15,8 +15,8 @@ export const problems = {
     (name, failing, total, since) => `${name} 的 ${total} 个实例中有 ${failing} 个${zh(since)}不健康`,
   ),
   down: tr(
-    (name: string, since: Since) => `${name} ${en(since, 'has no healthy instance', 'has had no healthy instance')}`,
-    (name, since) => `${name} ${zh(since)}没有健康实例`,
+    (name: string) => `${name} is down`,
+    (name) => `${name} 不可用`,
   ),
   empty: tr(
     (name: string, count: number) => `${name} has ${plural(count, 'subscriber')} but no instance`,

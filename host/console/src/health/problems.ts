@@ -4,7 +4,7 @@ import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
 import { href } from '../lib/router';
 import type { Tone } from '../ui/tone';
 import { namedProblems, problems } from './problemText';
-import { concernText, failureText } from './services';
+import { concernText, failureText, lacksInstances, retireCommand } from './services';
 import { health } from './text';
 
 export interface Described {
@@ -15,7 +15,10 @@ export interface Described {
   detail?: string | null;
 }
 
-function serviceDetail(code: string, { concerns, cause }: Schemas['ServiceSummary']): string | undefined {
+function serviceDetail(code: string, service: Schemas['ServiceSummary']): string | undefined {
+  const { concerns, cause, total } = service;
+  if (['service-down', 'service-empty'].includes(code) && lacksInstances(service))
+    return dotted(cause ? failureText(cause) : health.lack(total), `${health.retire} ${retireCommand(service)}`);
   const concern = concerns?.find(({ kind }) => code === `service-${kind}`);
   if (concern) return dotted(health.instanceCount(concern.instances), concernText(concern));
   return cause ? failureText(cause) : undefined;
@@ -25,10 +28,11 @@ export function describeProblem(problem: Schemas['Problem']): Described {
   const since = problem.since ? time(problem.since) : '';
   const tone = problem.severity === 'critical' ? 'bad' : 'warning';
   if ('service' in problem) {
-    const { serviceName, total, disabled, healthy, subscribers, primaries } = problem.service;
-    const failing = problems.failing(serviceName, total - disabled - healthy, total - disabled, since);
+    const { serviceName, total, disabled, healthy, standby, subscribers, primaries } = problem.service;
+    const expected = total - disabled - (standby ?? 0);
+    const failing = problems.failing(serviceName, expected - healthy, expected, since);
     const titles = {
-      'service-down': problems.down(serviceName, since),
+      'service-down': problems.down(serviceName),
       'service-empty': problems.empty(serviceName, subscribers),
       'service-no-primary': problems.noPrimary(serviceName),
       'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),

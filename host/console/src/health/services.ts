@@ -1,6 +1,6 @@
 // Words for what the node reports about a service. Every view uses these, so that all agree.
 import type { Schemas } from '../api/client';
-import { dotted, time } from '../lib/format';
+import { dotted, shellQuote, time } from '../lib/format';
 import { label } from '../lib/i18n';
 import { causeText } from './causeText';
 import { causes, health } from './text';
@@ -8,27 +8,74 @@ import { causes, health } from './text';
 type Service = Schemas['ServiceSummary'];
 type Concern = Schemas['Concern'];
 
-/** Worst first. */
-export const SERVICE_STATES = ['down', 'degraded', 'unchecked', 'flapping', 'warning', 'healthy', 'empty'] as const;
+type State = NonNullable<Service['state']>;
+
+/** The node's states, with `working` and `idle` divided by their warnings. Worst first. */
+export const SERVICE_STATES = [
+  'down',
+  'degraded',
+  'unknown',
+  'unchecked',
+  'flapping',
+  'warning',
+  'missed',
+  'starting',
+  'healthy',
+  'idle',
+] as const;
 
 export type ServiceState = (typeof SERVICE_STATES)[number];
 
-/** Refines `status`, which counts only the instances that are still registered, by their last verdicts. */
+/** A member of release 0.7.0 reports only `status`. */
+const STATE_OF_STATUS: Record<Service['status'], State> = {
+  healthy: 'working',
+  degraded: 'degraded',
+  down: 'down',
+  empty: 'idle',
+};
+
+function hasWarning({ lost, concerns, primaries, unverified, skipsBatches }: Service): boolean {
+  return !!(lost || concerns?.length || (primaries ?? 1) !== 1 || unverified || skipsBatches);
+}
+
+/** Returns the state that the node reports. A state of a later release is unknown. */
 export function serviceState(service: Service): ServiceState {
-  const { status, lost, subscribers, concerns, primaries, unverified, skipsBatches } = service;
-  if (status === 'down' || (status === 'empty' && (lost || subscribers))) return 'down';
-  if (status === 'degraded' || lost) return 'degraded';
-  const hasOtherProblem = (primaries ?? 1) !== 1 || unverified || skipsBatches;
-  return concerns?.[0]?.kind ?? (hasOtherProblem ? 'warning' : status);
+  const state = service.state ?? STATE_OF_STATUS[service.status];
+  if (state === 'working') return service.concerns?.[0]?.kind ?? (hasWarning(service) ? 'warning' : 'healthy');
+  if (state === 'idle' && service.subscribers > 0 && !service.mayBeEmpty) return 'missed';
+  return SERVICE_STATES.includes(state) ? state : 'unknown';
 }
 
 export function needsAttention(service: Service): boolean {
-  return !['healthy', 'empty'].includes(serviceState(service));
+  const isFailing = service.status === 'degraded';
+  return isFailing || hasWarning(service) || ['down', 'degraded', 'missed'].includes(serviceState(service));
 }
 
-/** Returns the healthy instances out of those that there should be, including the lost ones. */
-export function healthyShare({ healthy, total, disabled, lost }: Service): [healthy: number, expected: number] {
-  return [healthy, total - disabled + (lost ?? 0)];
+/** Returns whether a service is down or has subscribers while it has no enabled instance with a weight. */
+export function lacksInstances(service: Service): boolean {
+  return service.status === 'empty' && ['down', 'missed'].includes(serviceState(service));
+}
+
+export function retireCommand({
+  namespaceId,
+  groupName,
+  serviceName,
+}: Pick<Service, 'namespaceId' | 'groupName' | 'serviceName'>): string {
+  const group = groupName === 'DEFAULT_GROUP' ? [] : ['-g', groupName];
+  const options = ['-n', namespaceId, ...group];
+  const selection = serviceName.startsWith('-') ? [...options, '--', serviceName] : [serviceName, ...options];
+  return ['muster', 'service', 'retire', ...selection].map(shellQuote).join(' ');
+}
+
+/** Returns the healthy instances out of those that there should be: with the lost ones, without standbys. */
+export function healthyShare({
+  healthy,
+  total,
+  disabled,
+  standby,
+  lost,
+}: Service): [healthy: number, expected: number] {
+  return [healthy, total - disabled - (standby ?? 0) + (lost ?? 0)];
 }
 
 /** Leaves a text alone that begins with a name, such as `role=replica`. */
@@ -50,12 +97,13 @@ export function concernText({ kind, code, message, failures, since }: Concern): 
 
 /** Returns why a service needs attention, or an empty text. */
 export function serviceCause(service: Service): string {
-  const { cause, lost, concerns = [], primaries, unverified, skipsBatches, status, subscribers } = service;
+  const { cause, lost, concerns = [], primaries, unverified, skipsBatches, unready } = service;
   const state = serviceState(service);
   return dotted(
     cause && failureText(cause),
     !!lost && health.lostCount(lost),
-    status === 'empty' && !lost && subscribers > 0 && health.empty,
+    !lost && lacksInstances(service) && health.lack(service.total),
+    !!unready && health.unreadyCount(unready),
     ...concerns.map((concern) => dotted(concern.kind !== state && health[concern.kind], concernText(concern))),
     primaries !== null && primaries !== 1 && health.primaries(primaries),
     !!unverified && health.unverifiedCount(unverified),

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { useNamespaceName } from '../../api/namespaces';
-import { incidents } from '../../health/incidentText';
+import { downTitle, incidents } from '../../health/incidentText';
 import { describeProblem } from '../../health/problems';
 import { clock, dotted, duration } from '../../lib/format';
 import { Button } from '../../ui/Button';
@@ -11,12 +11,28 @@ import { t } from './text';
 
 type Overview = Schemas['Overview'];
 
-/** Returns the largest incident, unless Muster itself has a critical problem, which may distort the rest. */
-export function headlineIncident({
-  incidents,
-  otherProblems: [worst],
-}: Overview): Schemas['GroupedIncident'] | undefined {
-  return worst?.severity === 'critical' && !('service' in worst) ? undefined : incidents[0];
+/**
+ * Returns the problem for the headline, or nothing if that is the first incident. A critical problem of Muster itself
+ * comes first, because it may distort the rest. Services that are down come next.
+ */
+export function headlineProblem({ incidents: [incident], otherProblems }: Overview): Schemas['Problem'] | undefined {
+  const [worst] = otherProblems;
+  if (worst?.severity === 'critical' && !('service' in worst)) return worst;
+  if (incident?.servicesDown) return undefined;
+  return otherProblems.find(({ code }) => code === 'service-down') ?? (incident ? undefined : worst);
+}
+
+export function headlineIncident(overview: Overview): Schemas['GroupedIncident'] | undefined {
+  return headlineProblem(overview) ? undefined : overview.incidents[0];
+}
+
+/** Counts the services that rule out "all healthy". Returns an empty text if there are none. */
+function unsettledTitle({ services }: Overview): string {
+  return dotted(
+    !!services?.down && t.servicesDown(services.down),
+    !!services?.unknown && t.servicesUnknown(services.unknown),
+    !!services?.starting && t.servicesStarting(services.starting),
+  );
 }
 
 export function isEmpty({ services, configs }: Overview): boolean {
@@ -31,7 +47,7 @@ function calmTitle(overview: Overview): string {
 }
 
 export function Headline({ overview }: { overview: Overview }): JSX.Element {
-  const { otherProblems, services, missingMembers, time, lossesKnownSince } = overview;
+  const { services, missingMembers, time, lossesKnownSince } = overview;
   const nameOf = useNamespaceName();
   const isComplete = !missingMembers?.length;
   const rest = isComplete && !!services?.untroubled && t.rest(services.untroubled, services.total);
@@ -39,20 +55,26 @@ export function Headline({ overview }: { overview: Overview }): JSX.Element {
   const incident = headlineIncident(overview);
   if (incident) {
     const only = incident.serviceCount === 1 && incident.services[0];
+    const down = downTitle(incident);
     const subtitle = dotted(
+      !!down && incidents.title(incident),
       t.duration(duration(time - incident.since), incident.sinceExact),
       only && t.inNamespace(nameOf(only.namespaceId)),
       !incident.atLeast && rest,
       caveat,
     );
-    return <Heading tone={incidentTone(incident)} title={incidents.title(incident)} subtitle={subtitle} />;
+    return <Heading tone={incidentTone(incident)} title={down || incidents.title(incident)} subtitle={subtitle} />;
   }
-  const [worst] = otherProblems;
+  const worst = headlineProblem(overview);
   if (!worst) {
     const hasLosses = !!services?.lostInstances;
-    const tone = isComplete && !hasLosses ? 'good' : 'accent';
-    const subtitle = dotted(hasLosses && t.mayBeDeployment, hasLosses && rest, caveat);
-    return <Heading tone={tone} title={calmTitle(overview)} subtitle={subtitle} />;
+    const unsettled = unsettledTitle(overview);
+    const isSettled = !hasLosses && !unsettled;
+    const calmTone = isComplete && isSettled ? 'good' : 'accent';
+    const subtitle = dotted(hasLosses && !unsettled && t.mayBeDeployment, !isSettled && rest, caveat);
+    return (
+      <Heading tone={services?.down ? 'bad' : calmTone} title={unsettled || calmTitle(overview)} subtitle={subtitle} />
+    );
   }
   const { title, tone, href, detail } = describeProblem(worst);
   const service = 'service' in worst && worst.service;

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { ChangesBefore } from '../../health/ChangesBefore';
-import { failureText } from '../../health/services';
+import { failureText, retireCommand } from '../../health/services';
 import { health } from '../../health/text';
 import { addressHref, serviceHref, serviceOf } from '../../lib/links';
 import { href, useNamespace } from '../../lib/router';
 import { Button } from '../../ui/Button';
+import { CopyField } from '../../ui/Copy';
 import { NamespaceName } from '../../ui/Namespace';
 import { Status } from '../../ui/Status';
 import type { Tone } from '../../ui/tone';
@@ -99,7 +100,7 @@ function AffectedServices({ incident, all }: { incident: Grouped; all: string })
       <ul class="lines">
         {incident.services.slice(0, SHOWN_SERVICES).map((service) => (
           <li key={serviceHref(serviceOf(service))}>
-            <Status tone={service.healthy > 0 ? 'warning' : 'bad'}>
+            <Status tone={service.state === 'down' ? 'bad' : 'warning'}>
               <a href={serviceHref(serviceOf(service))}>{service.serviceName}</a>{' '}
               <small class="muted">
                 <NamespaceName id={service.namespaceId} />
@@ -126,6 +127,7 @@ export function Incident({ incident, worst, isHeadline }: Props): JSX.Element {
   const all = href('services', { ns: useNamespace(), incident: id });
   const only = serviceCount === 1 && services[0] ? serviceHref(serviceOf(services[0])) : undefined;
   const detail = worst && serviceHref(serviceOf(worst.service)) === only ? worst : undefined;
+  const emptied = services.find(({ state, empty }) => state === 'down' && empty);
   const beta = before.changes.find(({ kind }) => kind === 'beta-changed');
   return (
     <div class="incident">
@@ -149,8 +151,17 @@ export function Incident({ incident, worst, isHeadline }: Props): JSX.Element {
           <Consumers {...incident.consumers} />
           <dt>{health.changedBefore}</dt>
           <dd>
-            <ChangesBefore {...before} />
+            <ChangesBefore {...incident} />
           </dd>
+          {emptied && (
+            <>
+              <dt>{t.advice}</dt>
+              <dd>
+                {health.retire}
+                <CopyField text={retireCommand(emptied)} />
+              </dd>
+            </>
+          )}
         </dl>
         <div class="row">
           <Button variant={isHeadline ? 'primary' : undefined} href={only ?? all}>

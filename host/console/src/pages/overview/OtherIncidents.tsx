@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
-import { incidents as incidentText } from '../../health/incidentText';
+import { downTitle, incidents as incidentText } from '../../health/incidentText';
 import { health } from '../../health/text';
+import { dotted } from '../../lib/format';
 import { attentionHref } from '../../lib/links';
 import { useNamespace } from '../../lib/router';
 import { Card } from '../../ui/Card';
@@ -25,7 +26,7 @@ export function OtherIncidents({ overview, incidents }: Props): JSX.Element | nu
       {incidents.map((incident) => (
         <details key={incident.id} class="other-incident">
           <summary>
-            <Status tone={incidentTone(incident)}>{incidentText.title(incident)}</Status>
+            <Status tone={incidentTone(incident)}>{dotted(downTitle(incident), incidentText.title(incident))}</Status>
           </summary>
           <Incident incident={incident} worst={overview.incident} />
         </details>

@@ -10,7 +10,7 @@ import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
 import { Unanswered } from '../../ui/Notice';
 import { ChangedServices } from './ChangedServices';
-import { Headline, headlineIncident, isEmpty } from './Headline';
+import { Headline, headlineIncident, headlineProblem, isEmpty } from './Headline';
 import { Incident } from './Incident';
 import { NextSteps } from './NextSteps';
 import { OtherIncidents } from './OtherIncidents';
@@ -20,8 +20,9 @@ import { Totals } from './Totals';
 function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   const { incidents, otherProblems, otherProblemCount, services } = overview;
   const incident = headlineIncident(overview);
-  const inHeadline = incident ? 0 : 1;
-  const problems = <ProblemList problems={otherProblems.slice(inHeadline)} total={otherProblemCount - inHeadline} />;
+  const inHeadline = headlineProblem(overview);
+  const others = otherProblems.filter((problem) => problem !== inHeadline);
+  const problems = <ProblemList problems={others} total={otherProblemCount - (inHeadline ? 1 : 0)} />;
   return (
     <>
       <Headline overview={overview} />

@@ -78,12 +78,18 @@ export const t = {
     (n) => (n ? `该服务还有 ${n} 个健康实例` : '该服务没有健康实例'),
   ),
   servicesDown: tr(
-    (n: number) =>
-      n
-        ? `${plural(n, 'service has', 'services have')} no healthy instance`
-        : 'Every service still has a healthy instance',
-    (n) => (n ? `${n} 个服务没有健康实例` : '每个服务仍有健康实例'),
+    (n: number) => (n ? `${plural(n, 'service is', 'services are')} down` : 'No service is down'),
+    (n) => (n ? `${n} 个服务不可用` : '没有不可用的服务'),
   ),
+  servicesStarting: tr(
+    (n: number) => `${plural(n, 'service is', 'services are')} starting`,
+    (n) => `${n} 个服务正在启动`,
+  ),
+  servicesUnknown: tr(
+    (n: number) => `The state of ${plural(n, 'service')} is unknown`,
+    (n) => `${n} 个服务的状态未知`,
+  ),
+  advice: tr('Advice', '建议'),
   worstFirst: tr('Affected services, worst first', '受影响的服务（按严重程度）'),
   downAndHealthy: tr(
     (down: number, healthy: number) => `${down} down, ${healthy} healthy`,

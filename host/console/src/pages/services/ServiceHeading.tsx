@@ -26,20 +26,26 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
   const state = serviceState(service);
   const pending = service.pending ?? 0;
   const tone = pending > 0 && state === 'healthy' ? 'accent' : SERVICE_TONES[state];
+  const isNamed = ['down', 'starting', 'unknown', 'idle', 'missed'].includes(state);
   const counts = dotted(
-    t.healthyOf(healthy - pending, expected),
+    isNamed && health[state],
+    expected > 0 && t.healthyOf(healthy - pending, expected),
+    service.status === 'empty' && health.lack(service.total),
+    !!service.standby && health.standbyCount(service.standby),
+    !!service.unready && health.unreadyCount(service.unready),
     pending > 0 && health.pendingCount(pending),
     ...(service.concerns ?? []).map(({ kind }) => health[kind]),
   );
-  const badge = <Badge tone={tone}>{expected ? counts : health.empty}</Badge>;
+  const badge = <Badge tone={tone}>{counts}</Badge>;
   const checkers = service.checkers.join(', ');
   const subtitle = dotted(
     useNamespaceName()(id.namespaceId),
     id.groupName,
     service.ephemeral ? t.ephemeral : t.persistent,
-    t.clusters(clusters.length),
+    service.removed ? t.removed : t.clusters(clusters.length),
     checkers && t.checkedBy(checkers),
   );
+  if (service.removed) return <Heading title={id.serviceName} badge={badge} subtitle={subtitle} />;
   async function remove(): Promise<void> {
     await call('delete', '/v3/admin/ns/service', id);
     navigate(href('services', { ns: id.namespaceId }));

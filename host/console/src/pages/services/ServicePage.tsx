@@ -31,15 +31,19 @@ const TABS = [
   { id: 'settings', label: t.settings, Content: SettingsTab },
 ] as const;
 
+/** A removed service has no settings to change. */
+const TABS_OF_REMOVED = TABS.filter(({ id }) => id !== 'check' && id !== 'settings');
+
 export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
   const query = useApi('/v3/admin/muster/services/detail', id, { poll: 5000 });
   const [tabId] = useParam('tab');
   const [selected, select] = useParam('instance');
   const [subscriber, setSubscriber] = useParam('subscriber');
-  const tab = TABS.find(({ id }) => id === tabId) ?? TABS[0];
   const list = href('services', { ns: id.namespaceId });
   const isMissing = query.error instanceof ApiError && query.error.status === 404;
   const detail = isMissing ? undefined : query.data;
+  const tabs = detail?.service.removed ? TABS_OF_REMOVED : TABS;
+  const tab = tabs.find(({ id }) => id === tabId) ?? TABS[0];
   const instance = detail?.instances.find((instance) => instanceKey(instance) === selected);
   const panel =
     detail && instance ? (
@@ -64,10 +68,10 @@ export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
               <Tabs
                 current={tab.id}
                 clears={['instance', 'subscriber', 'health', 'cluster']}
-                tabs={TABS.map((tab) => ({ ...tab, count: 'counts' in tab ? detail.service[tab.counts] : undefined }))}
+                tabs={tabs.map((tab) => ({ ...tab, count: 'counts' in tab ? detail.service[tab.counts] : undefined }))}
               />
               <Unanswered members={detail.missingMembers} />
-              {detail.service.total === 0 && detail.metadata[KEEP] !== 'true' && (
+              {detail.service.total === 0 && !detail.service.removed && detail.metadata[KEEP] !== 'true' && (
                 <Notice tone="warning">{t.expires}</Notice>
               )}
               {tab.id === 'instances' && <ServiceNotices service={detail.service} />}

@@ -18,6 +18,8 @@ export const t = {
       `${plural(n, 'instance')} left without deregistering, and ${n === 1 ? 'has' : 'have'} not been replaced.`,
     (n) => `${n} 个实例未注销即丢失，且尚未被替换。`,
   ),
+  startProviders: tr('Start its providers.', '请启动它的提供者。'),
+  enableInstance: tr('Enable an instance, or give it a weight.', '请上线一个实例，或为它设置权重。'),
   showChanges: tr('Show when', '查看时间'),
   service: tr('Service', '服务'),
   status: tr('Status', '状态'),

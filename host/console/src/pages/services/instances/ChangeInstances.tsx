@@ -23,8 +23,10 @@ function apply(change: Change, id: ServiceId, { ip, port, clusterName, ephemeral
 function healthyAfter(change: Change, changed: Instance[], all: Instance[]): number {
   const keys = new Set(changed.map(instanceKey));
   return all.filter((instance) => {
-    if (!keys.has(instanceKey(instance))) return instance.enabled && instance.healthy;
-    return (change === 'enable' && instance.healthy) || (change === 'markHealthy' && instance.enabled);
+    if (!keys.has(instanceKey(instance))) return instance.enabled && instance.healthy && !instance.unready;
+    return (
+      (change === 'enable' && instance.healthy && !instance.unready) || (change === 'markHealthy' && instance.enabled)
+    );
   }).length;
 }
 

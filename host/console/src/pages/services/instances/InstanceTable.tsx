@@ -19,10 +19,10 @@ import { lacksClient, Origin } from './Origin';
 import { t } from './text';
 import { useInstanceActions } from './useInstanceActions';
 
-function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack }: Instance): JSX.Element {
+function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack, unready }: Instance): JSX.Element {
   if (!enabled) return <Status tone="muted">{health.disabled}</Status>;
   if (heldBack) return <span class="accent">{health.heldBack}</span>;
-  if (effectiveHealthy === healthy)
+  if (effectiveHealthy === healthy && !unready)
     return <span class="secondary not-on-phone">{healthy ? health.healthy : health.unhealthy}</span>;
   const state = effectiveHealthy ? health.healthy : health.unhealthy;
   return (

@@ -17,11 +17,16 @@ import { InstanceTable } from './InstanceTable';
 import { t } from './text';
 
 /** Worst first. */
-const STATES = ['unhealthy', 'pending', 'healthy', 'disabled'] as const;
+const STATES = ['unhealthy', 'unready', 'pending', 'healthy', 'standby', 'disabled'] as const;
+/** Their filters are shown only while an instance has the state. */
+const RARE_STATES = ['unready', 'pending', 'standby'];
 
-function stateOf({ enabled, healthy, checkState }: Instance): (typeof STATES)[number] {
-  if (enabled && healthy && checkState === 'pending') return 'pending';
-  return enabled ? (healthy ? 'healthy' : 'unhealthy') : 'disabled';
+function stateOf({ enabled, healthy, standby, unready, checkState }: Instance): (typeof STATES)[number] {
+  if (!enabled) return 'disabled';
+  if (standby) return 'standby';
+  if (!healthy) return 'unhealthy';
+  if (unready) return 'unready';
+  return checkState === 'pending' ? 'pending' : 'healthy';
 }
 
 export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
@@ -48,7 +53,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
       <NoMatch clears={['q', 'health', 'cluster']} />
     ) : (
       <Empty icon={Boxes} title={t.empty}>
-        <p>{t.emptyText}</p>
+        {!service.removed && <p>{t.emptyText}</p>}
       </Empty>
     );
   return (
@@ -82,7 +87,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
           value={state}
           onChange={setState}
           choices={groups
-            .filter(({ id, rows }) => id !== 'pending' || id === state || rows.length > 0)
+            .filter(({ id, rows }) => !RARE_STATES.includes(id) || id === state || rows.length > 0)
             .map(({ id, label, rows }) => ({ id, label, count: rows.length }))}
         />
         <span class="grow" />

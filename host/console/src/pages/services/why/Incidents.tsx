@@ -16,7 +16,7 @@ export function Incidents({ id }: { id: ServiceId }): JSX.Element {
           {found.incidents.map((incident) => (
             <PanelSection key={incident.id} title={health.changedBefore}>
               <small class="muted">{incidents.title(incident)}</small>
-              <ChangesBefore {...incident.before} />
+              <ChangesBefore {...incident} />
             </PanelSection>
           ))}
         </>

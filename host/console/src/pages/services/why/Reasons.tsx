@@ -11,22 +11,26 @@ import { t } from './text';
 
 type Explanation = Schemas['InstanceExplanation'];
 
-function CheckSteps({ healthy, probe, profile, judgedBy, time, list }: Explanation): JSX.Element {
+function CheckSteps({ healthy, standby, unready, probe, profile, judgedBy, time, list }: Explanation): JSX.Element {
   if (!probe) return <Step tone="warning" title={t.probeUnknown} />;
   const { last, damping } = probe;
   if (!last) return <Step tone="muted" title={t.notRunYet} />;
   // One pass admits a newcomer, whatever the thresholds are.
-  const isStarting = healthy && list?.leftOutBy === 'held-back';
+  const isStarting = unready || (healthy && list?.leftOutBy === 'held-back');
   const isReached = !healthy && !damping.held;
   return (
     <>
-      <Step tone={outcomeTone(last.outcome)} title={t.lastCheck(outcomes[last.outcome])} aside={ago(last.time, time)}>
+      <Step
+        tone={standby ? 'muted' : outcomeTone(last.outcome)}
+        title={t.lastCheck(outcomes[last.outcome])}
+        aside={ago(last.time, time)}
+      >
         <div>
           <code title={last.message}>{causeText(last.code, last.message)}</code>
         </div>
         {last.outcome === 'inconclusive' && t.inconclusive} {judgedBy && t.checkedBy(judgedBy)}
       </Step>
-      {!isStarting && (
+      {!isStarting && !standby && (
         <Step tone={isReached ? 'bad' : 'muted'} title={isReached ? t.thresholdReached : t.thresholdNotReached}>
           {t.thresholds(profile.fall.value, profile.rise.value)}
         </Step>
@@ -45,7 +49,17 @@ function CheckSteps({ healthy, probe, profile, judgedBy, time, list }: Explanati
   );
 }
 
-function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, list }: Explanation): JSX.Element {
+function ClientView({
+  enabled,
+  healthy,
+  effectiveHealthy,
+  protection,
+  spared,
+  standby,
+  unready,
+  list,
+}: Explanation): JSX.Element {
+  const unhealthyTone = standby ? 'muted' : 'bad';
   if (!enabled)
     return (
       <Step tone="muted" title={t.hidden}>
@@ -53,7 +67,9 @@ function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, li
       </Step>
     );
   if (list?.leftOutBy === 'held-back') return <Step tone="accent" icon={Clock} title={t.heldBack} />;
-  if (list?.leftOutBy === 'unhealthy' || list?.leftOutBy === 'failing') return <Step tone="bad" title={t.hidden} />;
+  if (list?.leftOutBy === 'unhealthy' || list?.leftOutBy === 'failing')
+    return <Step tone={unhealthyTone} title={t.hidden} />;
+  if (unready) return <Step tone="warning" icon={Shield} title={t.unready} />;
   if (effectiveHealthy && !healthy && protection) {
     const share = (protection.healthy ?? 0) / (protection.of || 1);
     return (
@@ -62,7 +78,7 @@ function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, li
       </Step>
     );
   }
-  return <Step tone={healthy ? 'good' : 'bad'} title={t.seenAs(healthy ? health.healthy : health.unhealthy)} />;
+  return <Step tone={healthy ? 'good' : unhealthyTone} title={t.seenAs(healthy ? health.healthy : health.unhealthy)} />;
 }
 
 /** The steps from the last check or heartbeat to what clients see. */

@@ -20,7 +20,15 @@ import { Reasons } from './Reasons';
 import { RecentChecks } from './RecentChecks';
 import { t } from './text';
 
-function summary({ cause }: Instance, probe: Schemas['ProbeState'] | null | undefined): string | undefined {
+function question({ healthy, standby, unready, unverified, checkState }: Instance): string {
+  if (standby) return t.whyStandby;
+  if (!healthy) return t.whyUnhealthy;
+  if (unready) return t.whyUnready;
+  return unverified || checkState === 'pending' ? t.whyPending : t.whyHealthy;
+}
+
+function summary({ cause, standby }: Instance, probe: Schemas['ProbeState'] | null | undefined): string | undefined {
+  if (standby) return t.standby;
   if (cause && cause.kind !== 'check') return causes[cause.kind];
   const [run] = probe?.history ?? [];
   if (run?.outcome.startsWith('failed')) return t.failures(run.count, preciseTime(run.since));
@@ -38,7 +46,6 @@ export function WhyPanel({
   const name = address(ip, port);
   const target = { ...id, ip, port, clusterName };
   const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
-  const isPending = instance.unverified || instance.checkState === 'pending';
   const actions = useInstanceActions({ id, detail });
   const items = actions.forOne(instance);
   const facts = query.data?.probe?.last?.facts ?? {};
@@ -74,7 +81,7 @@ export function WhyPanel({
     <Panel label={name} head={head} footer={footer} onClose={onClose}>
       <PanelSection>
         <div>
-          <h2 class="panel-title">{healthy ? (isPending ? t.whyPending : t.whyHealthy) : t.whyUnhealthy}</h2>
+          <h2 class="panel-title">{question(instance)}</h2>
           <p class="secondary">{summary(instance, query.data?.probe)}</p>
         </div>
       </PanelSection>
@@ -97,7 +104,7 @@ export function WhyPanel({
         {Object.keys(metadata).length > 0 ? <Tags values={metadata} /> : <span class="muted">{common.none}</span>}
       </PanelSection>
       <Overrides id={id} instance={instance} />
-      {!healthy && <Incidents id={id} />}
+      {!healthy && !instance.standby && <Incidents id={id} />}
       {actions.dialog}
     </Panel>
   );

@@ -9,6 +9,13 @@ export const t = {
   ),
   noVerdicts: tr('Its check gives no verdicts', '检查没有给出结论'),
   heldBack: tr('Clients get it after its first pass', '首次通过检查后才会下发给客户端'),
+  whyStandby: tr('Why is it on standby?', '为什么处于备用状态？'),
+  whyUnready: tr('Why is it not ready?', '为什么未就绪？'),
+  standby: tr('It is a working replica, and the check selects the primary', '它是正常的从实例，而检查只选择主实例'),
+  unready: tr(
+    'Clients get it although it has never passed, because no instance passes',
+    '它从未通过检查，但因没有实例通过检查，客户端仍会拿到它',
+  ),
   whyHealthy: tr('Why is it healthy?', '为什么健康？'),
   whyUnhealthy: tr('Why is it unhealthy?', '为什么不健康？'),
   failures: tr(

@@ -1,1 +1,0 @@
-import{Jt as e,kn as t,pn as n}from"./index--ipaMRhU.js";function r({label:r}){let[i,a]=n(`q`);return t(`label`,{class:`filter`,children:[t(e,{}),t(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),t(`kbd`,{children:`/`})]})}export{r as t};

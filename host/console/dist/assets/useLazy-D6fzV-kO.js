@@ -1,1 +1,0 @@
-import{Fn as e,Pn as t}from"./index--ipaMRhU.js";var n=new Map;function r(r){let[i,a]=t(n.get(r));if(e(()=>void r().then(a,a),[r]),i instanceof Error)throw i;return n.set(r,i),i}export{r as t};
