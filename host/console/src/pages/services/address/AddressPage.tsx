@@ -16,7 +16,7 @@ import { Card } from '../../../ui/Card';
 import { Empty } from '../../../ui/Empty';
 import { Heading } from '../../../ui/Heading';
 import { NamespaceName } from '../../../ui/Namespace';
-import { Notice, Unanswered } from '../../../ui/Notice';
+import { Notice } from '../../../ui/Notice';
 import { Status } from '../../../ui/Status';
 import { type Column, Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
@@ -96,7 +96,6 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
         ))}
       </Heading>
       {query.data?.complete === false && <Notice tone="muted">{t.incomplete}</Notice>}
-      <Unanswered members={query.data?.missingMembers} />
       <Card flush>
         <Async query={query}>
           {() => (

@@ -5,7 +5,7 @@ import { useNamespaceName } from '../../../api/namespaces';
 import { dotted } from '../../../lib/format';
 import { Dialog } from '../../../ui/Dialog';
 import { errorText } from '../../../ui/ErrorState';
-import { Notice, Unanswered } from '../../../ui/Notice';
+import { Notice } from '../../../ui/Notice';
 import { common } from '../../../ui/text';
 import { CopiedNotice } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
@@ -94,7 +94,6 @@ export function ChangeAll({ ip, change, initial, onClose }: Props): JSX.Element 
     <Dialog title={t.title[change](ip)} confirm={confirm} danger={force} onSubmit={submit} onClose={onClose}>
       <p>{t.effect[change]}</p>
       <CopiedNotice instances={chosen.map(({ instance }) => instance)} />
-      {change === 'disable' && <Unanswered members={host.missingMembers} />}
       {force && (
         <Notice tone="warning">
           {t.lastInstance}
