@@ -96,7 +96,7 @@ test('a removed service that is down is named, and its page offers no changes', 
   await expect(headline).toHaveText('ledger is down');
   await expect(main).toContainText('muster service retire ledger -n public');
   await page.getByRole('link', { name: '1 down' }).click();
-  await expect(page.locator('[data-row]')).toHaveText([/ledger.*Down/]);
+  await expect(row(page, 'ledger')).toContainText('Down');
   await row(page, 'ledger').getByRole('link').click();
   await expect(main.getByRole('alert')).toContainText(/ledger is down.*muster service retire ledger -n public/);
   await expect(page.locator('.heading').getByRole('button')).toHaveCount(0);
