@@ -10,6 +10,7 @@ use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(super) fn start(node: &Node, line: &str) -> Process {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
@@ -251,17 +252,26 @@ fn apply_reports_errors_and_partial_failures() {
 
     write(&node, SERVICES);
     prints(&node, 1, "apply services.toml", "max-persistent-instances-per-namespace\nnothing was changed");
-    // A node that lacks the route for validation refuses only the change itself.
-    let older = Proxy::for_clients(node.port());
-    older.rewrite_responses(Some(|data| {
-        if data.starts_with(b"HTTP/1.1 400") {
-            data[9..12].copy_from_slice(b"404");
+    // As if another client had taken the room after the validation of both instances.
+    let racing = Proxy::for_clients(node.port());
+    racing.rewrite_responses(Some(|data| {
+        static REFUSALS: AtomicUsize = AtomicUsize::new(0);
+        if data.starts_with(b"HTTP/1.1 400") && REFUSALS.fetch_add(1, Ordering::Relaxed) < 2 {
+            data[9..12].copy_from_slice(b"200");
+            let start = data.iter().position(|byte| *byte == b'{').expect("a body");
+            let body = format!("{:1$}", r#"{"code":0,"message":"success","data":"ok"}"#, data.len() - start);
+            data[start..].copy_from_slice(body.as_bytes());
         }
     }));
     let mut command = Command::new(binary());
-    command.args(["apply", "services.toml", "--server", &format!("http://127.0.0.1:{}/nacos", older.port())]);
+    command.args([
+        "apply",
+        "services.toml",
+        "--server",
+        &format!("http://127.0.0.1:{}/nacos", racing.port()),
+    ]);
     let (status, output) = Process::start(command.current_dir(node.directory()), None).finish(DEADLINE);
-    assert!(status.code() == Some(1) && output.contains("cannot tell beforehand"), "{output}");
+    assert_eq!(status.code(), Some(1), "{output}");
     for part in
         ["failed   create instance 127.0.0.5:3306", "skipped  create instance 127.0.0.6", "2 of 4 changes"]
     {
