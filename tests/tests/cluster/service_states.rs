@@ -62,7 +62,7 @@ const CASES: [Case; 13] = [
     case("db-blind", "unknown", false, 0),
 ];
 
-/// What one member shows.
+/// The views of one member.
 struct Views {
     list: Value,
     overview: Value,

@@ -142,7 +142,7 @@ fn a_missed_heartbeat_is_the_cause_and_dates_the_problem() {
     };
     let down_since = dated(since)["since"].as_u64().unwrap();
 
-    // A service that loses its last instance in order is down if somebody depends on it.
+    // A service that has subscribers is down after its last instance deregisters.
     let _client = subscriber(node, &namespace, "cart");
     node.delete(format!("/nacos/v1/ns/instance?{service}&ip=127.0.0.9&port=5")).ok();
     assert_eq!(fields(&dated(down_since), &["code", "severity"]), json!(["service-down", "critical"]));

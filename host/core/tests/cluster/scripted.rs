@@ -5,7 +5,7 @@ use muster_core::naming::{Effect, Naming};
 use muster_core::{Millis, ServiceKey};
 use std::collections::{BTreeSet, VecDeque};
 
-/// What a scenario keeps of the lists that one node publishes.
+/// A scenario's record of the effects of one node.
 pub(crate) trait Lists: Default {
     fn record(&mut self, effect: Effect);
 }

@@ -189,7 +189,7 @@ impl Lapses {
     }
 }
 
-/// What a member knows beside the snapshots to decide the states of services, at one time.
+/// A copy of a member's lapses, from which the states of services are decided.
 #[derive(Debug)]
 pub struct ServiceStates {
     now: Millis,

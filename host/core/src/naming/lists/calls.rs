@@ -130,7 +130,7 @@ impl<'a> Passes<'a> {
     }
 }
 
-/// How the result of a query treats an instance.
+/// The presence and the reported health of an instance in the result of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Calls {
     /// It is listed as healthy.
@@ -164,7 +164,7 @@ pub struct DecidedInstance<'a> {
     pub instance: &'a Arc<Instance>,
     /// Its actual health.
     pub health: Health,
-    /// How the query treats it.
+    /// Its presence and reported health in the result.
     pub calls: Calls,
     /// The instance, or its healthy copy if it is spared.
     shown: &'a Arc<Instance>,
