@@ -73,9 +73,11 @@ struct Views {
 
 impl Views {
     fn of(node: &Node) -> Result<Self, String> {
-        let (_, list) = muster_at(node, &["service", "list", "-o", "json"]);
+        let (_, output) = muster_at(node, &["service", "list", "-o", "json"]);
+        // A member without a leader also prints a warning.
+        let list: String = output.lines().filter(|line| !line.starts_with("muster: warning: ")).collect();
         Ok(Self {
-            list: serde_json::from_str(&list).map_err(|_| list)?,
+            list: serde_json::from_str(&list).map_err(|_| output)?,
             overview: node.get("/nacos/v3/admin/muster/overview").data(),
             status: muster_at(node, &["status"]).1,
             incidents: muster_at(node, &["incidents"]).1,
@@ -274,5 +276,9 @@ fn every_view_of_every_member_shows_the_same_state() {
     wait_all_up(&cluster);
     wait_for_agreement(&cluster, &CASES);
     [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    eventually(DEADLINE, || {
+        let output = cli(cluster.node(0), "service list");
+        ensure(output.contains("it is not in contact with a leader"), || output)
+    });
     wait_for_agreement(&cluster, &CASES);
 }
