@@ -23,13 +23,13 @@ mod stats;
 mod tables;
 mod wait;
 
-use benchmarks::{Benchmark, OutageOptions};
+use benchmarks::{Benchmark, Options};
 use clap::{Parser, Subcommand, ValueEnum};
 use context::Context;
 use cores::Cores;
 use environment::{Build, Environment, Origin};
 use network::PrivateNetwork;
-use node::Nodes;
+use node::{NodeOptions, Nodes};
 use peers::Peers;
 use report::Report;
 use std::path::PathBuf;
@@ -76,7 +76,9 @@ struct Arguments {
     #[arg(long, conflicts_with = "quick")]
     update_page: bool,
     #[command(flatten)]
-    outage: OutageOptions,
+    node: NodeOptions,
+    #[command(flatten)]
+    options: Options,
     #[command(subcommand)]
     role: Option<Role>,
 }
@@ -100,12 +102,12 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn measure(arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { quick, only, rounds, muster, nacos, r_nacos, etcd, consul, update_page, outage, .. } =
+    let Arguments { quick, only, rounds, muster, nacos, r_nacos, etcd, consul, update_page, options, .. } =
         arguments;
     let selected = if only.is_empty() { Benchmark::value_variants() } else { &only };
-    let runs_outage = selected.contains(&Benchmark::Outage);
+    let has_firewall = selected.contains(&Benchmark::Outage) || selected.contains(&Benchmark::Company);
     let runs_nacos = selected.contains(&Benchmark::Nacos) && nacos.is_some();
-    outage.ensure_used(runs_outage, runs_nacos)?;
+    options.ensure_used(selected, nacos.is_some())?;
     let sections = selected.iter().map(|benchmark| update_page.then(|| benchmark.section()).transpose());
     let sections = sections.collect::<anyhow::Result<Vec<_>>>()?;
     let peers = Peers::new(nacos, r_nacos, etcd, consul)?;
@@ -116,7 +118,7 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     }
     // After the builds, which may download crates.
     let built = muster.is_none().then_some(binary.as_path());
-    let network = (runs_outage || runs_nacos).then(|| PrivateNetwork::enter(built)).transpose()?;
+    let network = (has_firewall || runs_nacos).then(|| PrivateNetwork::enter(built)).transpose()?;
     let rounds = usize::from(rounds.unwrap_or(if quick { 1 } else { 5 }));
     let open_files = process::raise_open_file_limit()?;
     let build = built.map_or_else(|| Build::of_given(&binary, &arguments.origin), Build::of_checkout)?;
@@ -130,13 +132,13 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     let setups = selected.iter().map(|&benchmark| environment.setup(benchmark, &peers, rounds));
     let setups = setups.collect::<anyhow::Result<Vec<_>>>()?;
     let cores = Cores::split()?;
-    let nodes = Nodes::new(binary, cores)?;
+    let nodes = Nodes::new(binary, cores, arguments.node)?;
     let report = Report::default();
     let mut context = Context { nodes, peers, cores, network, open_files, quick, rounds, report };
     let mut failed = Vec::new();
     for ((benchmark, setup), section) in selected.iter().zip(setups).zip(sections) {
         context.report = Report::start(&benchmark.title(), setup, section)?;
-        let outcome = benchmark.run(&mut context, &outage);
+        let outcome = benchmark.run(&mut context, &options);
         if outcome.is_err() {
             failed.push(benchmark);
         }

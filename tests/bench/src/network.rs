@@ -25,8 +25,9 @@ impl PrivateNetwork {
             command.args(["--map-root-user", "--net"]);
             command
         };
-        output(unshare().arg("true"))
-            .context("`outage` and `nacos` need a network namespace; allow user namespaces, or use --only")?;
+        output(unshare().arg("true")).context(
+            "`company`, `outage` and `nacos` need a network namespace; allow user namespaces, or use --only",
+        )?;
         let mut command = unshare();
         command.arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
         if let Some(binary) = built {

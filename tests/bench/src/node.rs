@@ -1,25 +1,56 @@
 //! Builds and starts the node under test.
 
 use crate::cores::Cores;
-use crate::process::{Server, target_dir};
+use crate::process::{Server, output, target_dir};
 use anyhow::Context;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
 pub(crate) const NAME: &str = "Muster";
 
+#[derive(Debug, clap::Args)]
+pub(crate) struct NodeOptions {
+    /// Give every node this environment variable, such as MUSTER_NAMING__PUSH_DELAY=1s; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_variable, conflicts_with = "update_page")]
+    node_env: Vec<(String, String)>,
+    /// Append the nodes' logs, at the level info, to files in this directory
+    #[arg(long, value_name = "DIR", conflicts_with = "update_page")]
+    logs: Option<PathBuf>,
+}
+
+fn parse_variable(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("give NAME=VALUE")
+}
+
 /// Starts nodes of one binary. They share a cache of compiled plugins.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     binary: PathBuf,
     cores: Cores,
+    options: NodeOptions,
     plugin_cache: TempDir,
 }
 
 impl Nodes {
-    pub(crate) fn new(binary: PathBuf, cores: Cores) -> anyhow::Result<Self> {
-        Ok(Self { binary, cores, plugin_cache: temp_dir()? })
+    pub(crate) fn new(binary: PathBuf, cores: Cores, options: NodeOptions) -> anyhow::Result<Self> {
+        Ok(Self { binary, cores, options, plugin_cache: temp_dir()? })
+    }
+
+    /// Returns the log file `name`, opened for appending, if the run keeps logs.
+    pub(crate) fn log_file(&self, name: &str) -> anyhow::Result<Option<File>> {
+        let Some(dir) = &self.options.logs else { return Ok(None) };
+        let path = dir.join(format!("{name}.log"));
+        let file =
+            std::fs::create_dir_all(dir).and_then(|()| File::options().create(true).append(true).open(&path));
+        file.map(Some).with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Runs a command of the CLI against `node`.
+    pub(crate) fn run_cli(&self, node: &Server, arguments: &[&str]) -> anyhow::Result<()> {
+        let mut command = self.cores.command(&self.binary);
+        output(command.args(arguments).env("MUSTER_SERVER", format!("http://{}/nacos", node.http))).map(drop)
     }
 
     /// Starts a node with its data in `dir` and with additional `settings`, and waits until it is ready.
@@ -46,6 +77,10 @@ max-connections-per-client = 50000
         let mut command = self.cores.command(&self.binary);
         command.arg("serve").arg("--config").arg(file).env("MUSTER_LOG", "error");
         command.env("MUSTER_PLUGINS__CACHE_DIR", self.plugin_cache.path().join("compiled"));
+        if let Some(log) = self.log_file(&format!("node-{port}"))? {
+            command.env("MUSTER_LOG", "info").stderr(log);
+        }
+        command.envs(self.options.node_env.iter().cloned());
         muster_tests::process::keep_to_loopback(&mut command);
         Server::start(NAME, &mut command)
     }

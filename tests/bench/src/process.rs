@@ -40,6 +40,16 @@ impl Process {
         Ok(())
     }
 
+    /// Returns the CPU time since the start, including that of threads that have exited, in clock ticks' precision.
+    pub(crate) fn cpu_time(&self) -> anyhow::Result<Duration> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
+        let (_, fields) = stat.rsplit_once(')').context("cannot parse stat")?;
+        // `utime` and `stime`. Source: proc_pid_stat(5).
+        let ticks =
+            fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+        Ok(Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second()))
+    }
+
     /// Returns the anonymous resident memory (`RssAnon`) in bytes.
     pub(crate) fn heap(&self) -> anyhow::Result<u64> {
         self.memory("RssAnon:")

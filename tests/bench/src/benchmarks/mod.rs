@@ -1,22 +1,22 @@
 //! The benchmarks, one per file.
 
 mod checks;
+mod company;
 mod consul;
 mod guest;
 mod http;
-mod interfaces;
 mod lists;
 mod memory;
 mod nacos;
 mod notify;
+mod options;
 mod outage;
 mod publish;
-mod restart;
 mod scale;
 mod targets;
 mod throttled;
 
-pub(crate) use outage::OutageOptions;
+pub(crate) use options::Options;
 
 use crate::context::Context;
 use crate::page::Section;
@@ -28,6 +28,8 @@ use tokio::runtime::{Builder, Runtime};
 pub(crate) enum Benchmark {
     /// One node against Nacos, over gRPC
     Nacos,
+    /// Pushes to the subscribers of a company, from its start to a crash
+    Company,
     /// Time until lists are right when half of the instances go dark
     Outage,
     /// Lists, configuration reads, heartbeats and registrations
@@ -46,12 +48,8 @@ pub(crate) enum Benchmark {
     Memory,
     /// Three members with a million instances
     Scale,
-    /// All clients reconnect to a node that was killed
-    Restart,
     /// Lateness of checks with many targets
     Targets,
-    /// Probes of a provider with many interfaces
-    Interfaces,
     /// Checks on a node with a tenth of a core
     Throttled,
     /// Lists and searches at ten times the usual size
@@ -71,27 +69,18 @@ impl Benchmark {
 
     pub(crate) fn peers(self) -> &'static [Peer] {
         match self {
-            Self::Nacos => &[Peer::Nacos],
+            Self::Nacos | Self::Company => &[Peer::Nacos],
             Self::Outage | Self::Consul => &[Peer::Consul],
             Self::Http | Self::Notify | Self::Memory => &[Peer::RNacos],
             Self::Publish => &[Peer::RNacos, Peer::Etcd],
             Self::Replicated => &[Peer::Etcd],
-            Self::Checks
-            | Self::Scale
-            | Self::Restart
-            | Self::Targets
-            | Self::Interfaces
-            | Self::Throttled
-            | Self::Lists => &[],
+            Self::Checks | Self::Scale | Self::Targets | Self::Throttled | Self::Lists => &[],
         }
     }
 
     /// Returns whether it ignores `--rounds`.
     pub(crate) fn runs_once(self) -> bool {
-        matches!(
-            self,
-            Self::Outage | Self::Memory | Self::Scale | Self::Restart | Self::Interfaces | Self::Throttled
-        )
+        matches!(self, Self::Company | Self::Outage | Self::Memory | Self::Scale | Self::Throttled)
     }
 
     /// Builds what it needs besides the node.
@@ -101,10 +90,11 @@ impl Benchmark {
         }
     }
 
-    pub(crate) fn run(self, context: &mut Context, options: &OutageOptions) -> anyhow::Result<()> {
+    pub(crate) fn run(self, context: &mut Context, options: &Options) -> anyhow::Result<()> {
         match self {
-            Self::Nacos => nacos::run(context, options),
-            Self::Outage => Runtime::new()?.block_on(outage::run(context, options)),
+            Self::Nacos => nacos::run(context, &options.outage),
+            Self::Company => company::run(context, &options.cases(), &options.company),
+            Self::Outage => Runtime::new()?.block_on(outage::run(context, &options.cases(), &options.outage)),
             Self::Http => Runtime::new()?.block_on(http::run(context)),
             Self::Publish => Runtime::new()?.block_on(publish::run(context)),
             Self::Replicated => Runtime::new()?.block_on(publish::run_replicated(context)),
@@ -116,9 +106,7 @@ impl Benchmark {
             Self::Consul => Runtime::new()?.block_on(consul::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
             Self::Scale => Runtime::new()?.block_on(scale::run(context)),
-            Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
-            Self::Interfaces => Runtime::new()?.block_on(interfaces::run(context)),
             Self::Throttled => Runtime::new()?.block_on(throttled::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
         }

@@ -11,9 +11,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const UNARY: &str = "/Request/request";
+pub(crate) const UNARY: &str = "/Request/request";
 const STREAM: &str = "/BiRequestStream/requestBiStream";
-const SUCCESS: &[u8] = br#""resultCode":200"#;
+pub(crate) const SUCCESS: &[u8] = br#""resultCode":200"#;
 /// The error for a call that overtakes the connection's setup message.
 const UNREGISTERED: &[u8] = br#""errorCode":301"#;
 /// Nacos's error for a registration or subscription on a connection that its naming module has not heard of yet.
@@ -46,6 +46,11 @@ impl Client {
             }
             sleep(Duration::from_millis(1)).await;
         }
+    }
+
+    /// Returns the transport, the id of the stream for pushes, and what that stream has received.
+    pub(crate) fn into_parts(self) -> (Transport, u32, Messages) {
+        (self.transport, self.stream, self.pushes)
     }
 
     /// Makes a unary call, which must succeed, and returns the encoded response.

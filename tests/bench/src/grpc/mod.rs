@@ -5,5 +5,5 @@ pub(crate) mod etcd;
 pub(crate) mod payload;
 mod wire;
 
-pub(crate) use client::Client;
-pub(crate) use wire::Transport;
+pub(crate) use client::{Client, SUCCESS, UNARY};
+pub(crate) use wire::{Frame, Message, Messages, Transport};

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::fmt::Display;
 
 #[derive(Message)]
 pub(crate) struct Payload {
@@ -47,16 +48,24 @@ impl Payload {
     }
 
     /// Returns the acknowledgement of this push, or `None` if it has no request id.
-    pub(super) fn acknowledgement(&self) -> Option<Bytes> {
-        const KEY: &[u8] = br#""requestId":""#;
-        let rest = &self.json()[memchr::memmem::find(self.json(), KEY)? + KEY.len()..];
-        let id = std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()?;
-        let body = json!({"resultCode": 200, "errorCode": 0, "requestId": id, "success": true});
-        Some(encode(&self.kind().replace("Request", "Response"), &body))
+    pub(crate) fn acknowledgement(&self) -> Option<Bytes> {
+        Some(acknowledge(&self.kind().replace("Request", "Response"), request_id(self.json())?))
     }
 }
 
-fn encode(kind: &str, body: &Value) -> Bytes {
+/// Returns the first request id in `text`.
+pub(crate) fn request_id(text: &[u8]) -> Option<&str> {
+    const KEY: &[u8] = br#""requestId":""#;
+    let rest = &text[memchr::memmem::find(text, KEY)? + KEY.len()..];
+    std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()
+}
+
+/// Returns the response of type `kind` to the server's request `id`.
+pub(crate) fn acknowledge(kind: &str, id: &str) -> Bytes {
+    encode(kind, &format_args!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#))
+}
+
+pub(crate) fn encode(kind: &str, body: &impl Display) -> Bytes {
     let headers = HashMap::from([("app".into(), "unknown".into()), ("charset".into(), "UTF-8".into())]);
     let metadata = Metadata { kind: kind.into(), headers, client_ip: "127.0.0.1".into() };
     framed(&Payload { metadata, body: Any { value: body.to_string().into() } })
@@ -101,9 +110,13 @@ pub(crate) fn register(service: &str, index: usize) -> Bytes {
 }
 
 pub(crate) fn register_at(service: &str, ip: &str) -> Bytes {
+    register_with(service, ip, 8080, &json!({"version": INSTANCE_VERSION, "zone": "az-1"}))
+}
+
+pub(crate) fn register_with(service: &str, ip: &str, port: u16, metadata: &Value) -> Bytes {
     let instance = json!({
-        "ip": ip, "port": 8080, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true,
-        "clusterName": "DEFAULT", "metadata": {"version": INSTANCE_VERSION, "zone": "az-1"},
+        "ip": ip, "port": port, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true,
+        "clusterName": "DEFAULT", "metadata": metadata,
     });
     naming("InstanceRequest", service, json!({"type": "registerInstance", "instance": instance}))
 }

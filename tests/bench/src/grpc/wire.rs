@@ -16,6 +16,8 @@ const WINDOW: u32 = (1 << 31) - 1;
 const INITIAL_WINDOW: u32 = 65_535;
 /// Default maximum frame size. Source: RFC 9113, SETTINGS_MAX_FRAME_SIZE.
 const MAX_FRAME_BYTES: usize = 16_384;
+/// Size of the buffer for one read.
+const READ_BYTES: usize = 64 * 1024;
 
 /// Frame types and flags. Source: RFC 9113, section 6.
 const DATA: u8 = 0;
@@ -33,10 +35,14 @@ const END_HEADERS: u8 = 4;
 #[derive(Debug)]
 pub(crate) struct Transport {
     socket: TcpStream,
+    /// The dialled address with its port. Without the port, a node takes a loopback client for a trusted proxy.
+    authority: String,
     received: BytesMut,
     out: Vec<u8>,
     next_stream: u32,
     unacknowledged_bytes: u32,
+    read_bytes: usize,
+    accepts_gzip: bool,
 }
 
 /// A received frame.
@@ -70,14 +76,33 @@ impl Transport {
         settings.extend_from_slice(&WINDOW.to_be_bytes());
         frame(&mut out, SETTINGS, 0, 0, &settings);
         frame(&mut out, WINDOW_UPDATE, 0, 0, &(WINDOW - INITIAL_WINDOW).to_be_bytes());
-        Ok(Self { socket, received: BytesMut::new(), out, next_stream: 1, unacknowledged_bytes: 0 })
+        Ok(Self {
+            authority: socket.peer_addr()?.to_string(),
+            socket,
+            received: BytesMut::new(),
+            out,
+            next_stream: 1,
+            unacknowledged_bytes: 0,
+            read_bytes: 0,
+            accepts_gzip: false,
+        })
+    }
+
+    /// Sets whether requests have the header `grpc-accept-encoding: gzip`, as those of the Java SDK do.
+    pub(crate) fn accept_gzip(self, accepts_gzip: bool) -> Self {
+        Self { accepts_gzip, ..self }
+    }
+
+    /// Returns the number of bytes that were read from the socket since the last call.
+    pub(crate) fn take_read_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.read_bytes)
     }
 
     /// Opens a stream with one framed message; `last` also ends the request.
     pub(crate) fn open(&mut self, path: &str, message: &[u8], last: bool) -> u32 {
         let stream = self.next_stream;
         self.next_stream += 2;
-        frame(&mut self.out, HEADERS, END_HEADERS, stream, &head(path));
+        frame(&mut self.out, HEADERS, END_HEADERS, stream, &head(path, &self.authority, self.accepts_gzip));
         self.send(stream, message, last);
         stream
     }
@@ -119,9 +144,15 @@ impl Transport {
                 }
             }
             self.flush().await?;
-            self.received.reserve(8_192);
-            if self.socket.read_buf(&mut self.received).await? == 0 {
-                return Ok(Frame::Closed);
+            // Idle connections hold no buffer, so the allocator reuses one that is still in the CPU's cache.
+            if self.received.is_empty() {
+                self.received = BytesMut::new();
+            }
+            self.socket.readable().await?;
+            self.received.reserve(READ_BYTES - self.received.len().min(MAX_FRAME_BYTES));
+            match self.socket.read_buf(&mut self.received).await? {
+                0 => return Ok(Frame::Closed),
+                count => self.read_bytes += count,
             }
         }
     }
@@ -177,7 +208,7 @@ fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
 
 /// Encodes request headers without the dynamic table.
 /// Source: RFC 7541, appendix A (static indices) and section 6.2.2 (literals).
-fn head(path: &str) -> Vec<u8> {
+fn head(path: &str, authority: &str, accepts_gzip: bool) -> Vec<u8> {
     let mut head = vec![0x83, 0x86];
     let mut literal = |name: &[u8], value: &str| {
         head.extend_from_slice(name);
@@ -185,10 +216,13 @@ fn head(path: &str) -> Vec<u8> {
         head.extend_from_slice(value.as_bytes());
     };
     literal(&[0x04], path);
-    literal(&[0x01], "127.0.0.1");
+    literal(&[0x01], authority);
     literal(&[0x0f, 0x10], "application/grpc");
     literal(b"\x00\x02te", "trailers");
     literal(&[0x0f, 0x2b], "grpc-java-netty/1.50.2");
+    if accepts_gzip {
+        literal(b"\x00\x14grpc-accept-encoding", "gzip");
+    }
     head
 }
 
@@ -198,20 +232,39 @@ pub(crate) fn framed(message: &impl prost::Message) -> Bytes {
     [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat().into()
 }
 
+/// A received message, without its prefix.
+#[derive(Debug)]
+pub(crate) struct Message {
+    pub(crate) is_compressed: bool,
+    pub(crate) content: Bytes,
+}
+
 /// Reassembles the messages of a stream.
 #[derive(Debug, Default)]
 pub(crate) struct Messages(BytesMut);
 
 impl Messages {
     pub(crate) fn extend(&mut self, data: &[u8]) {
+        if let (true, Some([_, length @ ..])) = (self.0.is_empty(), data.first_chunk::<5>()) {
+            self.0.reserve(5 + u32::from_be_bytes(*length) as usize);
+        }
         self.0.extend_from_slice(data);
     }
 
     /// Returns the next complete message, without its prefix.
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
-        let [_compressed, length @ ..] = self.0.first_chunk::<5>()?;
-        let end = 5 + u32::from_be_bytes(*length) as usize;
-        (self.0.len() >= end).then(|| self.0.split_to(end).freeze().slice(5..))
+        self.pop_message().map(|message| message.content)
+    }
+
+    /// Like [`Messages::pop`], for a stream that accepts compressed messages.
+    pub(crate) fn pop_message(&mut self) -> Option<Message> {
+        let [flag, length @ ..] = *self.0.first_chunk::<5>()?;
+        let end = 5 + u32::from_be_bytes(length) as usize;
+        let message = match self.0.len().checked_sub(end)? {
+            0 => std::mem::take(&mut self.0),
+            _ => self.0.split_to(end),
+        };
+        Some(Message { is_compressed: flag == 1, content: message.freeze().slice(5..) })
     }
 }
 

@@ -11,25 +11,9 @@ const MAX_INSTANCES: usize = 200_000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct OutageOptions {
-    /// Run only this case of `outage`; can be repeated [default: all, with --quick cluster]
-    #[arg(long = "case", value_name = "NAME")]
-    pub(super) cases: Vec<Case>,
     /// Instances in an outage, a multiple of 100 [default: that of the case]
     #[arg(long, value_name = "N", value_parser = parse_instances)]
-    pub(super) instances: Option<usize>,
-}
-
-impl OutageOptions {
-    /// Fails for an option that none of the selected benchmarks would use.
-    pub(crate) fn ensure_used(&self, runs_outage: bool, runs_nacos: bool) -> anyhow::Result<()> {
-        anyhow::ensure!(self.cases.is_empty() || runs_outage, "--case needs --only outage");
-        let has_outage = runs_outage || runs_nacos;
-        anyhow::ensure!(
-            self.instances.is_none() || has_outage,
-            "--instances needs --only outage, or --only nacos with --nacos"
-        );
-        Ok(())
-    }
+    pub(crate) instances: Option<usize>,
 }
 
 fn parse_instances(text: &str) -> Result<usize, String> {
@@ -41,7 +25,7 @@ fn parse_instances(text: &str) -> Result<usize, String> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Case {
+pub(crate) enum Case {
     /// Three members with 2,000 instances, against a Consul agent
     Small,
     /// One node

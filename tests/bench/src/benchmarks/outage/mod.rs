@@ -10,7 +10,7 @@ mod target;
 mod trial;
 mod visitors;
 
-pub(crate) use case::OutageOptions;
+pub(super) use case::{Case, OutageOptions};
 pub(super) use layout::Layout;
 pub(super) use providers::Providers;
 
@@ -25,7 +25,7 @@ use crate::report::{Series, grouped};
 use crate::requests::{encode, request};
 use anyhow::Context as _;
 use bytes::Bytes;
-use case::{Case, PREFIX, Timing};
+use case::{PREFIX, Timing};
 use clap::ValueEnum;
 use lists::{Anomalies, Expected};
 use serde_json::json;
@@ -52,10 +52,14 @@ struct Outcome {
     end: anyhow::Result<()>,
 }
 
-pub(super) async fn run(context: &mut Context, options: &OutageOptions) -> anyhow::Result<()> {
+pub(super) async fn run(
+    context: &mut Context,
+    cases: &[Case],
+    options: &OutageOptions,
+) -> anyhow::Result<()> {
     let all = context.size(Case::value_variants(), &[Case::Cluster]);
     let mut failures = Vec::new();
-    for &case in if options.cases.is_empty() { all } else { &options.cases } {
+    for &case in if cases.is_empty() { all } else { cases } {
         let layout =
             Layout::new(PREFIX, options.instances.unwrap_or(context.size(case.instances(), QUICK_INSTANCES)))
                 .with_interfaces(case.interfaces());

@@ -1,0 +1,64 @@
+//! The options that only some benchmarks use.
+
+use super::Benchmark;
+use super::company::{self, CompanyOptions};
+use super::outage::{self, OutageOptions};
+use clap::ValueEnum;
+use clap::builder::{PossibleValue, PossibleValuesParser};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Run only this case of `company` or `outage`; can be repeated [default: all, with --quick checked and cluster]
+    #[arg(long = "case", value_name = "NAME", value_parser = case_parser())]
+    cases: Vec<String>,
+    #[command(flatten)]
+    pub(super) company: CompanyOptions,
+    #[command(flatten)]
+    pub(super) outage: OutageOptions,
+}
+
+impl Options {
+    /// Returns the selected cases of one benchmark.
+    pub(super) fn cases<C: ValueEnum>(&self) -> Vec<C> {
+        self.cases.iter().filter_map(|name| C::from_str(name, false).ok()).collect()
+    }
+
+    /// Fails for an option that none of the `selected` benchmarks would use.
+    pub(crate) fn ensure_used(&self, selected: &[Benchmark], has_nacos: bool) -> anyhow::Result<()> {
+        let runs = |benchmark| selected.contains(&benchmark);
+        let company_cases = self.cases::<company::Case>();
+        anyhow::ensure!(
+            runs(Benchmark::Outage) || self.cases::<outage::Case>().is_empty(),
+            "this --case needs --only outage"
+        );
+        anyhow::ensure!(
+            runs(Benchmark::Company) || company_cases.is_empty(),
+            "this --case needs --only company"
+        );
+        anyhow::ensure!(
+            has_nacos || !company_cases.contains(&company::Case::Nacos),
+            "--case nacos needs --nacos"
+        );
+        anyhow::ensure!(
+            runs(Benchmark::Company) || self.company == CompanyOptions::default(),
+            "--step and --no-gzip need --only company"
+        );
+        let has_outage = runs(Benchmark::Outage) || runs(Benchmark::Nacos) && has_nacos;
+        anyhow::ensure!(
+            has_outage || self.outage.instances.is_none(),
+            "--instances needs --only outage, or --only nacos with --nacos"
+        );
+        Ok(())
+    }
+}
+
+fn case_parser() -> PossibleValuesParser {
+    PossibleValuesParser::new(cases_of::<company::Case>("company").chain(cases_of::<outage::Case>("outage")))
+}
+
+fn cases_of<C: ValueEnum + 'static>(benchmark: &str) -> impl Iterator<Item = PossibleValue> {
+    C::value_variants().iter().filter_map(C::to_possible_value).map(move |value| {
+        let help = format!("{benchmark}: {}", value.get_help().unwrap_or_default());
+        value.help(help)
+    })
+}
