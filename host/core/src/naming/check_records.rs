@@ -116,16 +116,7 @@ impl Naming {
         }
         let updates = self.checks.take_updates();
         self.deliver_updates(now, updates, true);
-        for (service, was_sensitive) in std::mem::take(&mut self.registry.changed_records) {
-            if was_sensitive || self.registry.depends_on_records(&service) {
-                self.mark_changed(now, &service);
-            } else {
-                // Subscribers would get the same list again.
-                self.dirty.insert(service);
-            }
-        }
-        for service in self.checks.take_remasked() {
-            self.mark_changed(now, &service);
-        }
+        self.dirty.extend(std::mem::take(&mut self.registry.changed_records));
+        self.dirty.extend(self.checks.take_remasked());
     }
 }

@@ -13,6 +13,9 @@ use std::sync::Arc;
 impl Naming {
     /// Sets the switches on this node only (`debug=true`).
     pub fn override_switches(&mut self, now: Millis, switches: Switches) {
+        if switches.push_enabled && !self.switches.push_enabled {
+            self.repush(now, |_| true);
+        }
         self.switches = Arc::new(switches);
         self.checks.set_switches(now, &mut self.registry, self.switches.clone());
         self.effects.push(Effect::Switches(self.switches.clone()));
@@ -33,7 +36,7 @@ impl Naming {
                 let previous = self.registry.metadata.insert(service.clone(), Arc::new(metadata));
                 self.orphans.remove(&RowKey::Service(service.clone()));
                 self.checks.follow_metadata(now, &mut self.registry, &service, previous.as_deref());
-                self.mark_changed(now, &service);
+                self.mark_changed(&service);
             }
             (RowKey::Service(service), _) => self.metadata_removed(now, &service),
             (RowKey::Instance(service, address), Some(Row::Instance(instance))) => {
@@ -80,7 +83,7 @@ impl Naming {
         if let Some(instance) = &moved {
             self.checks.end_facts_of(Subject { service: self.registry.view(service), instance });
         }
-        self.mark_changed(now, service);
+        self.mark_changed(service);
     }
 
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
@@ -106,7 +109,7 @@ impl Naming {
             }
         }
         if self.registry.services.contains_key(service) {
-            self.mark_changed(now, service);
+            self.mark_changed(service);
         } else {
             self.find_orphan_overlays(now, service);
         }
@@ -131,7 +134,7 @@ impl Naming {
         self.checks.follow_metadata(now, &mut self.registry, service, previous.as_deref());
         match self.registry.services.get(service) {
             Some(entry) if entry.publications.is_empty() => self.drop_service(service),
-            Some(_) => self.mark_changed(now, service),
+            Some(_) => self.mark_changed(service),
             None => {}
         }
     }

@@ -31,6 +31,7 @@ pub use checks::{
 };
 pub use clients::heartbeat::{Heartbeat, HeartbeatReply};
 pub use clients::param_limits::ParamLimits;
+pub use clients::pushes::CLOCK_TOLERANCE;
 pub use clients::registration::RegisterError;
 pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
@@ -43,6 +44,7 @@ pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
 };
 pub use lists::snapshot::{CheckNotes, ServiceSnapshot};
+pub use lists::times::ListTimes;
 pub use options::{NamingOptions, RESTART_HOLD};
 pub use overrides::{OverriddenInstance, OverrideField};
 pub use registry::quota::{QuotaExceeded, Quotas};
@@ -61,10 +63,12 @@ pub use services::DeleteServiceError;
 use crate::cluster::fitness::Fitness;
 use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
 use crate::persist::RowKey;
+use crate::scope::Scope;
 use crate::switches::Switches;
 use crate::time::Millis;
 use crate::wheel::TimerWheel;
 use checks::HealthChecks;
+use clients::pushes::RecentSubscriptions;
 use distro::Distro;
 use lists::push::PushScheduler;
 use registry::Registry;
@@ -94,6 +98,9 @@ pub struct Naming {
     switches: Arc<Switches>,
     wheel: TimerWheel<Timer>,
     pushes: PushScheduler,
+    recent_subscriptions: RecentSubscriptions,
+    /// The scopes of the push filters.
+    filtered_services: Vec<Scope>,
     checks: HealthChecks,
     dirty: ServiceKeySet,
     fitness: Fitness,
@@ -135,11 +142,13 @@ impl Naming {
         Self {
             checks: HealthChecks::new(std::mem::take(&mut options.rules), options.probe_limits, options.seed),
             hold_end: options.started + options.restart_hold,
+            pushes: PushScheduler::new(options.push_delay),
             options,
             registry: Registry::default(),
             switches: Arc::default(),
             wheel: TimerWheel::default(),
-            pushes: PushScheduler::default(),
+            recent_subscriptions: RecentSubscriptions::default(),
+            filtered_services: Vec::new(),
             dirty: ServiceKeySet::default(),
             fitness: Fitness::FIT,
             no_quorum_since: None,
@@ -160,27 +169,16 @@ impl Naming {
         }
     }
 
-    /// Schedules a new snapshot and a push.
-    fn mark_changed(&mut self, now: Millis, service: &ServiceKey) {
+    /// Schedules a new snapshot, which is pushed if it differs from the previous one.
+    fn mark_changed(&mut self, service: &ServiceKey) {
         self.dirty.insert(service.clone());
-        if !self.registry.subscribers.contains_key(service) {
-            return;
-        }
-        let entry = self.registry.services.get(service);
-        let is_empty = entry.is_none_or(|entry| entry.publications.is_empty());
-        if is_empty && !self.registry.last_known.contains_service(service) {
-            // A client that re-registers first deregisters. Delay the empty list so that subscribers never
-            // see that gap.
-            self.pushes.schedule_all_delayed(now, self.options.push_delay, service);
-        } else {
-            self.pushes.schedule_all(now, self.options.push_delay, service);
-        }
     }
 
     /// Returns when [`Naming::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         let timer = self.wheel.next_deadline();
-        let push = self.pushes.next_deadline();
+        let push =
+            self.pushes.next_deadline().into_iter().chain(self.recent_subscriptions.next_deadline()).min();
         let seeds = self.registry.last_known.seeds.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
         let checks = self.checks.next_deadline();
@@ -208,11 +206,18 @@ impl Naming {
         self.suspects_due(now);
         self.send_inquiries();
         self.follow_checks(now);
-        self.push_due(now);
+        self.repeat_for_recent_subscriptions(now);
+    }
+
+    /// Publishes the changes of a service, and schedules their pushes.
+    fn refresh(&mut self, now: Millis, service: &ServiceKey) {
+        let old = self.registry.services.get(service).and_then(|entry| entry.snapshot.clone());
+        let new = self.publish_snapshot(now, service);
+        self.schedule_pushes(now, service, [old.as_deref(), new.as_deref()]);
     }
 
     /// Builds and publishes a snapshot, and updates the orphaned overlays.
-    fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
+    fn publish_snapshot(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
         self.registry.repair_draft(service);
@@ -236,6 +241,7 @@ impl Naming {
         for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
         }
+        self.push_due(now);
         self.suspect_replaced(now);
         self.checks.withdraw_leftovers(&self.registry, self.is_loaded());
         self.checks.take_effects(&mut self.effects);

@@ -1,6 +1,6 @@
 //! Settings of the naming state.
 
-use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE, SOURCE_GRACE};
+use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Protection, Quotas, RECONNECT_GRACE, SOURCE_GRACE};
 use crate::health::CheckRules;
 use crate::targets::TargetAllowList;
 use crate::time::Millis;
@@ -12,8 +12,10 @@ pub const RESTART_HOLD: Millis = Millis::from_secs(60);
 /// Settings of the naming state.
 #[derive(Clone, Debug)]
 pub struct NamingOptions {
-    /// Minimum time between two pushes of a service to all subscribers. A single change is not delayed.
+    /// Minimum time between two pushes of a service's changes. A single change is not delayed.
     pub push_delay: Millis,
+    /// The rule for the protection threshold in the lists of subscribers.
+    pub protection: Protection,
     /// Interval of the scan for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Millis,
     /// The time for which an empty service is kept. Source: Nacos `…clean.empty-service.expired-time`.
@@ -49,6 +51,7 @@ impl Default for NamingOptions {
     fn default() -> Self {
         Self {
             push_delay: PUSH_DELAY,
+            protection: Protection::default(),
             empty_service_interval: Millis::from_secs(60),
             empty_service_expiry: Millis::from_secs(60),
             metadata_expiry: Millis::from_secs(60),

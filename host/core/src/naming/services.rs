@@ -50,7 +50,8 @@ impl Naming {
     }
 
     pub(super) fn drop_service(&mut self, service: &ServiceKey) {
-        if self.registry.services.remove(service).is_some() {
+        let removed = self.registry.services.remove(service);
+        if removed.is_some() {
             self.registry.usage.namespace_mut(service.namespace()).services -= 1;
         }
         self.registry.empty.remove(service);
@@ -59,9 +60,12 @@ impl Naming {
         self.registry.invalidate_draft(service);
         self.checks.forget_service(service);
         if self.registry.last_known.contains_service(service) {
-            self.dirty.insert(service.clone()); // Its last-known instances are still listed.
+            self.mark_changed(service); // Its last-known instances are still listed.
         } else {
-            self.dirty.remove(service);
+            // Otherwise its last instances were removed in this step, and subscribers have yet to learn that.
+            if removed.and_then(|entry| entry.snapshot).is_some_and(|last| last.instances.is_empty()) {
+                self.dirty.remove(service);
+            }
             self.effects.push(Effect::Unpublish(service.clone()));
         }
     }

@@ -243,6 +243,7 @@ fn every_invariant_detects_its_injected_fault() {
     assert_detects(P::BeatingInstanceStaysHealthy, S::DropsInquiries, broken_link);
     assert_detects(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
     assert_detects(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
+    assert_detects(P::SubscriberHoldsCurrentList, S::DropsRetries, calm);
     assert_detects(P::Termination, S::BusyLoops, calm);
 }
 
@@ -262,5 +263,6 @@ fn every_invariant_of_deployments_detects_its_injected_fault() {
     assert_detects(P::ProbeRevivesNoRetainedInstance, S::MissesLostConnections, kills);
     assert_detects(P::DrainLeavesAWorkingInstance, S::CountsPendingReplacements, kills);
     assert_detects(P::RecoveryNeedsAPass, S::RecoversByHealth, outages);
+    assert_detects(P::SubscriberHoldsCurrentList, S::HidesTheFilter, outages);
     assert_detects(P::SteadyInstanceCausesNoWrites, S::WritesEveryHeartbeat, kills);
 }

@@ -170,7 +170,7 @@ impl Naming {
                     "instance unhealthy: heartbeat timed out"
                 );
                 self.registry.set_health(client, service, false);
-                self.mark_changed(now, service);
+                self.mark_changed(service);
                 self.record_write(now, client, service, WriteOrigin::Node);
             }
         }

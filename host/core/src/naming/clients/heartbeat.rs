@@ -69,7 +69,7 @@ impl Naming {
             self.expect_beat_with(now, &client, service, heartbeat_state);
         } else {
             self.registry.set_health(&client, service, true);
-            self.mark_changed(now, service);
+            self.mark_changed(service);
             self.record_write(now, &client, service, WriteOrigin::Node);
             self.expect_beat(now, &client, service);
         }

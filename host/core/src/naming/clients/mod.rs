@@ -4,5 +4,6 @@ pub(super) mod admission;
 pub(super) mod expire;
 pub(super) mod heartbeat;
 pub(super) mod param_limits;
+pub(super) mod pushes;
 pub(super) mod registration;
 pub(super) mod subscriptions;

@@ -123,7 +123,7 @@ impl Naming {
             self.checks.sync_target(now, &mut self.registry, client, service);
             // An SDK deregisters part of a batch by registering the rest.
             self.end_overrides(now, service, current, u64::MAX);
-            self.mark_changed(now, service);
+            self.mark_changed(service);
             heartbeat_state
         };
         // Record the write even if nothing changed: a deregistration from another member may be in flight.
@@ -222,7 +222,7 @@ impl Naming {
                 self.keep_departed(now, service, &previous.instances);
             }
         }
-        self.mark_changed(now, service);
+        self.mark_changed(service);
         Some(previous)
     }
 

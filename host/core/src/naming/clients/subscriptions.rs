@@ -1,9 +1,8 @@
-//! Subscriptions, and the pushes to their subscribers.
+//! Subscriptions to services.
 
 use crate::ids::{ClientId, ServiceKey};
-use crate::naming::lists::push::{PendingPush, Recipients};
 use crate::naming::registry::quota::QuotaResource;
-use crate::naming::{Effect, Naming, PUSH_RETRY_DELAY, QuotaExceeded, ServiceSnapshot, Subscription};
+use crate::naming::{Naming, QuotaExceeded, Subscription};
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -42,10 +41,9 @@ impl Naming {
         let (client, _) = self.registry.client(now, &id);
         let subscription = Arc::new(subscription);
         client.subscribe(&subscription, usage);
-        let subscribers = self.registry.subscribers.entry(service.clone()).or_default();
-        self.registry.totals.subscriptions +=
-            usize::from(subscribers.insert(id.clone(), subscription).is_none());
-        self.pushes.schedule_one(now, self.options.push_delay, &service, &id);
+        self.schedule_first_push(now, &subscription);
+        let subscribers = self.registry.subscribers.entry(service).or_default();
+        self.registry.totals.subscriptions += usize::from(subscribers.insert(subscription));
         Ok(())
     }
 
@@ -55,71 +53,10 @@ impl Naming {
             entry.unsubscribe(service);
         }
         if let Some(all) = self.registry.subscribers.get_mut(service) {
-            self.registry.totals.subscriptions -= usize::from(all.remove(client).is_some());
-            if all.is_empty() {
+            self.registry.totals.subscriptions -= usize::from(all.remove(client));
+            if all.by_client().is_empty() {
                 self.registry.subscribers.remove(service);
             }
         }
-    }
-
-    /// Schedules a retry of a failed push, if the client is still subscribed.
-    pub fn push_failed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
-        if self.registry.subscribers.get(service).is_some_and(|all| all.contains_key(client)) {
-            self.pushes.schedule_one(now, PUSH_RETRY_DELAY, service, client);
-        }
-    }
-
-    /// Pushes the matching services again, for when their lists are presented differently although no
-    /// instance changed.
-    pub fn repush(&mut self, now: Millis, matches: impl Fn(&ServiceKey) -> bool) {
-        for service in self.registry.subscribers.keys().filter(|service| matches(service)) {
-            self.pushes.schedule_all(now, self.options.push_delay, service);
-        }
-    }
-
-    pub(in crate::naming) fn push_due(&mut self, now: Millis) {
-        for (service, PendingPush { to, since, .. }) in self.pushes.take_due(now, self.options.push_delay) {
-            if !self.switches.push_enabled {
-                continue;
-            }
-            let Some(subscribers) = self.registry.subscribers.get(&service) else { continue };
-            let to: Vec<Arc<Subscription>> = match to {
-                Recipients::All => subscribers.values().cloned().collect(),
-                Recipients::Only(ids) => ids.iter().filter_map(|id| subscribers.get(id)).cloned().collect(),
-            };
-            self.push(now, since, &service, to);
-        }
-    }
-
-    pub(in crate::naming) fn push(
-        &mut self,
-        now: Millis,
-        since: Millis,
-        service: &ServiceKey,
-        to: Vec<Arc<Subscription>>,
-    ) {
-        let entry = self.registry.services.get(service);
-        let was_published = entry.is_some_and(|entry| entry.ever_published);
-        let snapshot = match entry.and_then(|entry| entry.snapshot.clone()) {
-            Some(snapshot) if !self.dirty.contains(service) => Some(snapshot),
-            _ => self.refresh(now, service),
-        };
-        let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
-        if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
-            return; // All lists are pushed again when that changes.
-        }
-        if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {
-            return self.hold(service, &to);
-        }
-        self.held.remove(service);
-        if !to.is_empty() {
-            self.effects.push(Effect::Push { since, snapshot, to });
-        }
-    }
-
-    /// Returns the snapshot pushed for an unknown service.
-    fn empty_snapshot(&mut self, service: &ServiceKey) -> Arc<ServiceSnapshot> {
-        self.revision += 1;
-        Arc::new(ServiceSnapshot::empty(service.clone(), self.revision))
     }
 }

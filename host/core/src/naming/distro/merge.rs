@@ -7,7 +7,6 @@ use crate::instance::Instance;
 use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::naming::registry::Publication;
-use crate::naming::registry::published::have_same_values;
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -158,7 +157,6 @@ impl Naming {
         }
         let known = self.registry.publication(client, service);
         let is_identical = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
-        let is_unchanged = known.as_ref().is_some_and(|known| have_same_values(&known.instances, &instances));
         let (target, beat_due) =
             known.as_ref().map(|known| (known.target, known.beat_due)).unwrap_or_default();
         let beat = known.map(|known| known.beat);
@@ -177,15 +175,12 @@ impl Naming {
             precedence: version.stamp,
             usage: None,
         };
-        if is_unchanged && !is_identical {
-            self.registry.before_record_change(service);
-        }
         let heartbeat_state = self.registry.publish(now, client, service, true, publication);
         if !is_identical {
             self.checks.sync_target(now, &mut self.registry, client, service);
         }
-        if !is_unchanged || self.registry.set_precedence(client, service, version.stamp) {
-            self.mark_changed(now, service);
+        if !is_identical || self.registry.set_precedence(client, service, version.stamp) {
+            self.mark_changed(service);
         }
         self.expect_beat_with(now, client, service, heartbeat_state);
     }
@@ -196,7 +191,7 @@ impl Naming {
             distro.counters.objections += 1;
         }
         self.record_write(now, &key.client, &key.service, WriteOrigin::Node);
-        self.mark_changed(now, &key.service);
+        self.mark_changed(&key.service);
     }
 
     /// Removes a publication on this node's own authority.

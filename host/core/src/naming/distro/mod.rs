@@ -334,7 +334,7 @@ impl Naming {
             (None, WriteOrigin::Node | WriteOrigin::OtherConnection) => return,
         };
         if self.registry.set_precedence(client, service, precedence) {
-            self.mark_changed(now, service);
+            self.mark_changed(service);
             if origin == WriteOrigin::Client {
                 self.retention.replacements.contested.insert(service.clone());
             }

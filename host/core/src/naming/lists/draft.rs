@@ -35,7 +35,8 @@ pub(in crate::naming) struct ListDraft {
     pub dependents: usize,
 }
 
-fn is_dependent(instance: &Instance) -> bool {
+/// Returns whether the listing of an instance depends on the other instances.
+pub(super) fn is_dependent(instance: &Instance) -> bool {
     !instance.healthy || instance.check.awaits_readiness()
 }
 

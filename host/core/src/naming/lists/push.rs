@@ -1,23 +1,47 @@
 //! Push scheduling with leading-edge throttling.
 //!
-//! A single change is pushed at once. Changes within the delay after it are batched into one push. Nacos
+//! A single change is pushed at once. Changes within the interval after it are batched into one push. Nacos
 //! delays every change (`PushDelayTask`).
 
-use crate::ids::{ClientId, ServiceKey};
-use crate::naming::MAX_STEP_ITEMS;
+use super::change::ListChange;
+use crate::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::naming::{MAX_STEP_ITEMS, Subscription};
 use crate::time::Millis;
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use arcstr::ArcStr;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Minimum time between two pushes of a service to all subscribers. Source: Nacos `PushConfig`
-/// (`pushTaskDelay`).
+/// Minimum time between two pushes of a service's changes. Source: Nacos `PushConfig` (`pushTaskDelay`).
 pub const PUSH_DELAY: Millis = Millis(500);
 /// Delay before a failed push is retried. Source: Nacos `PushConfig` (`pushTaskRetryDelay`).
 pub const PUSH_RETRY_DELAY: Millis = Millis(1_000);
+/// Instances times recipients of the largest push that may follow another after the push delay.
+/// The interval grows in proportion for larger ones.
+const CHEAP_PUSH_ENTRIES: u64 = 10_000;
+/// Limit of that interval, unless the push delay is longer.
+const MAX_PUSH_INTERVAL: Millis = Millis::from_secs(2);
 
-#[derive(Debug, PartialEq, Eq)]
-pub(in crate::naming) enum Recipients {
-    All,
-    Only(BTreeSet<ClientId>),
+/// The subscribers that a push is for.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::naming) struct Recipients {
+    all: bool,
+    /// Values of [`Subscription::clusters`].
+    clusters: BTreeSet<ArcStr>,
+    pub(in crate::naming) clients: BTreeSet<ClientId>,
+}
+
+impl Recipients {
+    pub(in crate::naming) fn contains(&self, subscription: &Subscription) -> bool {
+        self.covers(&subscription.clusters) || self.clients.contains(&subscription.client)
+    }
+
+    /// Returns whether the push reports a change, rather than being meant for single clients.
+    pub(in crate::naming) fn is_for_change(&self) -> bool {
+        self.all || !self.clusters.is_empty()
+    }
+
+    fn covers(&self, clusters: &str) -> bool {
+        self.all || self.clusters.contains(clusters)
+    }
 }
 
 #[derive(Debug)]
@@ -28,37 +52,109 @@ pub(in crate::naming) struct PendingPush {
     pub(in crate::naming) to: Recipients,
 }
 
+/// At most one pending push per service.
 #[derive(Debug, Default)]
-pub(in crate::naming) struct PushScheduler {
-    pending: HashMap<ServiceKey, PendingPush>,
+struct Timetable {
+    pending: ServiceMap<PendingPush>,
     /// May hold stale entries; `pending` has the actual due time.
     by_time: BTreeMap<Millis, Vec<ServiceKey>>,
-    /// Earliest time of the next push of each recently pushed service.
-    throttled_until: HashMap<ServiceKey, Millis>,
-    /// The same entries, in order of expiry.
+}
+
+impl Timetable {
+    /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
+    fn merge(&mut self, now: Millis, due: Millis, service: &ServiceKey) -> &mut Recipients {
+        let unscheduled = || PendingPush { due: Millis(u64::MAX), since: now, to: Recipients::default() };
+        let push = self.pending.entry(service.clone()).or_insert_with(unscheduled);
+        if due < push.due {
+            push.due = due;
+            self.by_time.entry(due).or_default().push(service.clone());
+        }
+        &mut push.to
+    }
+
+    fn pop_due(&mut self, now: Millis) -> Option<(ServiceKey, PendingPush)> {
+        loop {
+            let mut entry = self.by_time.first_entry().filter(|entry| *entry.key() <= now)?;
+            let service = entry.get_mut().pop();
+            if entry.get().is_empty() {
+                entry.remove();
+            }
+            if let Some(service) = service
+                && self.pending.get(&service).is_some_and(|push| push.due <= now)
+            {
+                return self.pending.remove_entry(&service);
+            }
+        }
+    }
+}
+
+/// The earliest times of a service's next push.
+#[derive(Clone, Copy, Debug)]
+struct Throttle {
+    loss: Millis,
+    update: Millis,
+}
+
+#[derive(Debug)]
+pub(in crate::naming) struct PushScheduler {
+    delay: Millis,
+    changes: Timetable,
+    /// First pushes and retries. They are kept apart, or each would cut the interval of the changes short.
+    singles: Timetable,
+    throttles: ServiceMap<Throttle>,
+    /// The times at which to look for an expired throttle, in order.
     throttle_expiries: VecDeque<(Millis, ServiceKey)>,
 }
 
 impl PushScheduler {
-    /// Schedules a push to all subscribers: at once, unless the last was less than `delay` ago.
-    pub(in crate::naming) fn schedule_all(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
-        let due = self.throttled_until.get(service).copied().unwrap_or(now).max(now).min(now + delay);
-        self.merge(due, now, service, Recipients::All);
+    pub(in crate::naming) fn new(delay: Millis) -> Self {
+        Self {
+            delay,
+            changes: Timetable::default(),
+            singles: Timetable::default(),
+            throttles: ServiceMap::default(),
+            throttle_expiries: VecDeque::new(),
+        }
     }
 
-    /// Schedules a push to all subscribers after `delay`, for a change that the next one may supersede.
-    pub(in crate::naming) fn schedule_all_delayed(
+    fn due(&self, now: Millis, service: &ServiceKey, change: ListChange) -> Millis {
+        let earliest = self.throttles.get(service).map(|throttle| match change {
+            ListChange::Loss => throttle.loss,
+            ListChange::Update => throttle.update,
+        });
+        earliest.unwrap_or(now).max(now)
+    }
+
+    /// Schedules a push to the subscribers of `clusters`.
+    pub(in crate::naming) fn schedule_change(
         &mut self,
         now: Millis,
-        delay: Millis,
         service: &ServiceKey,
+        clusters: &ArcStr,
+        change: ListChange,
     ) {
-        self.merge(now + delay, now, service, Recipients::All);
-        let Some(push) = self.pending.get_mut(service) else { return };
+        self.changes.merge(now, self.due(now, service, change), service).clusters.insert(clusters.clone());
+    }
+
+    /// Returns whether no change could add to the pending push for `clusters`, or hasten it.
+    pub(in crate::naming) fn is_scheduled(&self, now: Millis, service: &ServiceKey, clusters: &str) -> bool {
+        let pending = self.changes.pending.get(service).filter(|push| push.to.covers(clusters));
+        pending.is_some_and(|push| push.due <= self.due(now, service, ListChange::Loss))
+    }
+
+    /// Schedules a push to all subscribers, as early as for a loss.
+    pub(in crate::naming) fn schedule_all(&mut self, now: Millis, service: &ServiceKey) {
+        self.changes.merge(now, self.due(now, service, ListChange::Loss), service).all = true;
+    }
+
+    /// Schedules a push to all subscribers after the delay, for a change that the next one may supersede.
+    pub(in crate::naming) fn schedule_all_delayed(&mut self, now: Millis, service: &ServiceKey) {
+        self.changes.merge(now, now + self.delay, service).all = true;
+        let Some(push) = self.changes.pending.get_mut(service) else { return };
         // Also postpone a push that is already pending.
-        if push.due < push.since + delay {
-            push.due = push.since + delay;
-            self.by_time.entry(push.due).or_default().push(service.clone());
+        if push.due < push.since + self.delay {
+            push.due = push.since + self.delay;
+            self.changes.by_time.entry(push.due).or_default().push(service.clone());
         }
     }
 
@@ -69,71 +165,59 @@ impl PushScheduler {
         service: &ServiceKey,
         client: &ClientId,
     ) {
-        self.merge(now + delay, now, service, Recipients::Only(BTreeSet::from([client.clone()])));
-    }
-
-    /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
-    fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, recipients: Recipients) {
-        let Some(push) = self.pending.get_mut(service) else {
-            self.pending.insert(service.clone(), PendingPush { due, since, to: recipients });
-            self.by_time.entry(due).or_default().push(service.clone());
-            return;
-        };
-        if due < push.due {
-            push.due = due;
-            self.by_time.entry(due).or_default().push(service.clone());
-        }
-        match (&mut push.to, recipients) {
-            (Recipients::All, _) => {}
-            (to, Recipients::All) => *to = Recipients::All,
-            (Recipients::Only(all), Recipients::Only(recipients)) => all.extend(recipients),
-        }
+        self.singles.merge(now, now + delay, service).clients.insert(client.clone());
     }
 
     /// Returns the number of services whose push is not due yet.
     pub(in crate::naming) fn pending(&self) -> usize {
-        self.pending.len()
+        let singles = self.singles.pending.keys().filter(|key| !self.changes.pending.contains_key(*key));
+        self.changes.pending.len() + singles.count()
+    }
+
+    /// Returns since when a push to this subscriber has been pending.
+    pub(in crate::naming) fn pending_since(&self, subscription: &Subscription) -> Option<Millis> {
+        let tables = [&self.changes, &self.singles].into_iter();
+        let pushes = tables.filter_map(|table| table.pending.get(&subscription.service));
+        pushes.filter(|push| push.to.contains(subscription)).map(|push| push.since).min()
     }
 
     pub(in crate::naming) fn next_deadline(&self) -> Option<Millis> {
-        self.by_time.keys().next().copied()
+        [&self.changes, &self.singles].iter().filter_map(|table| table.by_time.keys().next()).min().copied()
     }
 
-    /// Removes the pushes that are due, as many as one step handles, and throttles their
-    /// services for `delay`.
-    pub(in crate::naming) fn take_due(
-        &mut self,
-        now: Millis,
-        delay: Millis,
-    ) -> Vec<(ServiceKey, PendingPush)> {
-        let mut due = Vec::new();
-        while due.len() < MAX_STEP_ITEMS
-            && let Some(mut entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now)
-        {
-            let rest = entry.get().len().saturating_sub(MAX_STEP_ITEMS - due.len());
-            for service in if rest > 0 { entry.get_mut().split_off(rest) } else { entry.remove() } {
-                if self.pending.get(&service).is_none_or(|push| push.due > now) {
-                    continue;
-                }
-                let Some(push) = self.pending.remove(&service) else { continue };
-                if push.to == Recipients::All && delay > Millis(0) {
-                    self.throttled_until.insert(service.clone(), now + delay);
-                    self.throttle_expiries.push_back((now + delay, service.clone()));
-                }
-                due.push((service, push));
+    /// Removes the pushes that are due, as many as one step handles. A change takes the singles with it.
+    pub(in crate::naming) fn take_due(&mut self, now: Millis) -> Vec<(ServiceKey, PendingPush)> {
+        while let Some((_, service)) = self.throttle_expiries.pop_front_if(|(at, _)| *at <= now) {
+            if self.throttles.get(&service).is_some_and(|throttle| throttle.update <= now) {
+                self.throttles.remove(&service);
             }
         }
-        while let Some((_, service)) = self.throttle_expiries.pop_front_if(|(until, _)| *until <= now) {
-            if self.throttled_until.get(&service).is_some_and(|until| *until <= now) {
-                self.throttled_until.remove(&service);
+        let next = || {
+            let Some((service, mut push)) = self.changes.pop_due(now) else {
+                return self.singles.pop_due(now);
+            };
+            if let Some(singles) = self.singles.pending.remove(&service) {
+                push.since = push.since.min(singles.since);
+                push.to.clients = singles.to.clients;
             }
-        }
-        due
+            Some((service, push))
+        };
+        std::iter::from_fn(next).take(MAX_STEP_ITEMS).collect()
+    }
+
+    /// Starts the interval after the push of a change. `entries` is its instances times its recipients.
+    pub(in crate::naming) fn throttle(&mut self, now: Millis, service: &ServiceKey, entries: usize) {
+        let longest = MAX_PUSH_INTERVAL.max(self.delay);
+        let interval = Millis(self.delay.0.saturating_mul(entries as u64) / CHEAP_PUSH_ENTRIES);
+        let throttle = Throttle { loss: now + self.delay, update: now + interval.clamp(self.delay, longest) };
+        self.throttles.insert(service.clone(), throttle);
+        self.throttle_expiries.push_back((now + longest, service.clone()));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::ListChange::{Loss, Update};
     use super::*;
 
     const DELAY: Millis = Millis(500);
@@ -142,65 +226,79 @@ mod tests {
         ServiceKey::new("", "", "orders")
     }
 
-    /// Returns the time of each push and of its earliest change, for changes at these times.
-    fn push_times(changes: &[u64]) -> Vec<(u64, u64)> {
-        let (mut pushes, mut times) = (PushScheduler::default(), Vec::new());
-        for now in 0..5_000 {
-            if changes.contains(&now) {
-                pushes.schedule_all(Millis(now), DELAY, &service());
+    /// Returns the time of each push and of its earliest change, for these changes of a service.
+    fn push_times(entries: usize, changes: &[(u64, ListChange)]) -> Vec<(u64, u64)> {
+        let (mut pushes, mut times) = (PushScheduler::new(DELAY), Vec::new());
+        for now in (0..8_000).map(Millis) {
+            for (_, change) in changes.iter().filter(|(at, _)| *at == now.0) {
+                pushes.schedule_change(now, &service(), &ArcStr::new(), *change);
             }
-            times.extend(pushes.take_due(Millis(now), DELAY).iter().map(|(_, push)| (now, push.since.0)));
+            for (service, push) in pushes.take_due(now) {
+                pushes.throttle(now, &service, entries);
+                times.push((now.0, push.since.0));
+            }
         }
-        assert!(
-            pushes.throttled_until.is_empty()
-                && pushes.throttle_expiries.is_empty()
-                && pushes.pending.is_empty()
-        );
+        assert!(pushes.throttles.is_empty() && pushes.throttle_expiries.is_empty() && pushes.pending() == 0);
         times
     }
 
     #[test]
     fn n259_n260_single_change_is_pushed_at_once_and_later_ones_are_batched() {
-        assert_eq!(push_times(&[1_000]), [(1_000, 1_000)]);
-        assert_eq!(push_times(&[1_000, 1_001, 1_200, 1_499]), [(1_000, 1_000), (1_500, 1_001)]);
-        assert_eq!(push_times(&[1_000, 1_500, 3_000]), [(1_000, 1_000), (1_500, 1_500), (3_000, 3_000)]);
+        let times = |changes: &[u64]| push_times(1, &Vec::from_iter(changes.iter().map(|at| (*at, Update))));
+        assert_eq!(times(&[1_000]), [(1_000, 1_000)]);
+        assert_eq!(times(&[1_000, 1_001, 1_200, 1_499]), [(1_000, 1_000), (1_500, 1_001)]);
+        assert_eq!(times(&[1_000, 1_500, 3_000]), [(1_000, 1_000), (1_500, 1_500), (3_000, 3_000)]);
+    }
+
+    #[test]
+    fn costly_service_is_pushed_less_often_unless_it_loses_an_instance() {
+        let updates = [(0, Update), (1, Update)];
+        for (entries, due) in [(10_000, 500), (20_000, 1_000), (usize::MAX, 2_000)] {
+            assert_eq!(push_times(entries, &updates), [(0, 0), (due, 1)]);
+        }
+        assert_eq!(push_times(usize::MAX, &[(0, Update), (1, Update), (2, Loss)]), [(0, 0), (500, 1)]);
+        assert_eq!(push_times(usize::MAX, &[(0, Update), (1, Update), (900, Loss)]), [(0, 0), (900, 1)]);
     }
 
     #[test]
     fn pushes_of_many_services_take_several_steps() {
-        let mut pushes = PushScheduler::default();
+        let mut pushes = PushScheduler::new(DELAY);
         for index in 0..=2 * MAX_STEP_ITEMS {
-            pushes.schedule_all(Millis(0), DELAY, &ServiceKey::new("", "", &index.to_string()));
+            pushes.schedule_all(Millis(0), &ServiceKey::new("", "", &index.to_string()));
         }
-        let steps = [(); 3].map(|()| pushes.take_due(Millis(0), DELAY).len());
+        let steps = [(); 3].map(|()| pushes.take_due(Millis(0)).len());
         assert_eq!((steps, pushes.next_deadline()), ([MAX_STEP_ITEMS, MAX_STEP_ITEMS, 1], None));
     }
 
     #[test]
-    fn pending_single_push_merges_into_push_to_all() {
-        let (mut pushes, client) = (PushScheduler::default(), ClientId::address("127.0.0.1", 80, true));
+    fn single_push_joins_a_change_but_does_not_hasten_it() {
+        let (mut pushes, client) = (PushScheduler::new(DELAY), ClientId::address("127.0.0.1", 80, true));
+        let take = |pushes: &mut PushScheduler, now| {
+            let due = pushes.take_due(Millis(now)).into_iter();
+            Vec::from_iter(
+                due.map(|(_, push)| (push.to.is_for_change(), push.to.clients.len(), push.since.0)),
+            )
+        };
         pushes.schedule_one(Millis(0), DELAY, &service(), &client);
-        pushes.schedule_all(Millis(100), DELAY, &service());
-        let due = pushes.take_due(Millis(100), DELAY);
-        assert_eq!((due.len(), &due[0].1.to, due[0].1.since), (1, &Recipients::All, Millis(0)));
-        assert_eq!(pushes.take_due(Millis(1_000), DELAY).len(), 0);
+        pushes.schedule_all(Millis(100), &service());
+        assert_eq!(take(&mut pushes, 100), [(true, 1, 0)]);
+
+        pushes.throttle(Millis(100), &service(), usize::MAX);
+        pushes.schedule_change(Millis(200), &service(), &ArcStr::new(), Update);
+        pushes.schedule_one(Millis(300), DELAY, &service(), &client);
+        assert_eq!(take(&mut pushes, 2_099), [(false, 1, 300)]);
+        assert_eq!(take(&mut pushes, 2_100), [(true, 0, 200)]);
     }
 
     #[test]
     fn delayed_push_is_superseded_by_the_next_change() {
-        let mut pushes = PushScheduler::default();
-        pushes.schedule_all_delayed(Millis(0), DELAY, &service());
-        assert_eq!(pushes.take_due(Millis(499), DELAY).len(), 0);
-        pushes.schedule_all(Millis(499), DELAY, &service());
-        assert_eq!(
-            (pushes.take_due(Millis(499), DELAY).len(), pushes.take_due(Millis(2_000), DELAY).len()),
-            (1, 0)
-        );
-        pushes.schedule_all(Millis(3_000), DELAY, &service());
-        pushes.schedule_all_delayed(Millis(3_000), DELAY, &service());
-        assert_eq!(
-            (pushes.take_due(Millis(3_499), DELAY).len(), pushes.take_due(Millis(3_500), DELAY).len()),
-            (0, 1)
-        );
+        let mut pushes = PushScheduler::new(DELAY);
+        pushes.schedule_all_delayed(Millis(0), &service());
+        assert_eq!(pushes.take_due(Millis(499)).len(), 0);
+        pushes.schedule_all(Millis(499), &service());
+        assert_eq!([499, 2_000].map(|now| pushes.take_due(Millis(now)).len()), [1, 0]);
+        pushes.schedule_all(Millis(3_000), &service());
+        pushes.schedule_all_delayed(Millis(3_000), &service());
+        assert_eq!([3_499, 3_500].map(|now| pushes.take_due(Millis(now)).len()), [0, 1]);
     }
 }

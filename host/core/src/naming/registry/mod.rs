@@ -6,6 +6,7 @@ pub(super) mod quota;
 mod records;
 mod repairs;
 pub(super) mod service_set;
+mod subscribers;
 
 use super::effect::{Subscription, TargetId};
 use super::last_contact::{ContactSource, LastContact};
@@ -24,9 +25,10 @@ use published::PublishedInstances;
 use quota::{QuotaResource, Usage, UsageTable};
 use service_set::ServiceSet;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use subscribers::ServiceSubscribers;
 
 /// An optional time, 8 bytes smaller than `Option<Millis>`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -123,11 +125,22 @@ pub(super) struct ServiceEntry {
     /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
+    /// The latest second in which a subscriber's list may have changed. This size fits beside the flags.
+    changed_second: u32,
     /// `None` if the next list must be repaired or rebuilt.
     draft: Option<ListDraft>,
 }
 
 impl ServiceEntry {
+    pub(super) fn record_list_change(&mut self, now: Millis) {
+        self.changed_second = u32::try_from(now.0.div_ceil(1_000)).unwrap_or(u32::MAX);
+    }
+
+    /// Returns a time since which no subscriber's list has changed.
+    pub(super) fn unchanged_since(&self) -> Millis {
+        Millis::from_secs(self.changed_second.into())
+    }
+
     /// Returns the publications sorted by client, in the same order on every member.
     pub(super) fn sorted(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
         let mut all: Vec<_> = self.publications.iter().collect();
@@ -149,6 +162,11 @@ impl ServiceEntry {
         draft.flat_map(|draft| {
             self.publications.iter().filter(|(_, publication)| draft.is_contested(&publication.instances))
         })
+    }
+
+    /// Returns false if it is certain that no instance is listed depending on the others, before masks.
+    pub(super) fn may_have_dependents(&self) -> bool {
+        self.draft.as_ref().is_none_or(|draft| draft.dependents > 0)
     }
 
     /// Returns false if it is certain that no instance at `ip:port` is listed.
@@ -250,7 +268,7 @@ pub(super) struct Registry {
     /// Boxed, because up to half of a table is unused.
     pub services: ServiceMap<Box<ServiceEntry>>,
     pub clients: HashMap<ClientId, ClientEntry>,
-    pub subscribers: ServiceMap<BTreeMap<ClientId, Arc<Subscription>>>,
+    pub subscribers: ServiceMap<ServiceSubscribers>,
     /// Stored metadata, including that of services that were removed from memory.
     pub metadata: ServiceMap<Arc<ServiceMetadata>>,
     pub overlays: ServiceMap<Overlays>,
@@ -270,8 +288,8 @@ pub(super) struct Registry {
     /// The first instance of the service that was last empty.
     /// Frameworks give all their services the same metadata.
     latest_first: Option<Arc<Instance>>,
-    /// The services whose check records have changed, and whether their lists depended on those before.
-    pub changed_records: BTreeMap<ServiceKey, bool>,
+    /// The services whose check records have changed.
+    pub changed_records: BTreeSet<ServiceKey>,
     /// The check records that were last made, newest first.
     recent_records: [CheckRecord; 4],
 }
@@ -322,6 +340,7 @@ impl Registry {
                 publications,
                 ever_published: false,
                 snapshot: None,
+                changed_second: 0,
                 draft: None,
             })
         })

@@ -35,18 +35,6 @@ impl Registry {
         record
     }
 
-    /// Returns `false` if it is certain that clients get the same list whatever the check records say.
-    pub(in crate::naming) fn depends_on_records(&self, key: &ServiceKey) -> bool {
-        let draft = self.services.get(key).and_then(|service| service.draft.as_ref());
-        draft.is_none_or(|draft| draft.dependents > 0)
-    }
-
-    /// Notes that check records of a service are about to change.
-    pub(in crate::naming) fn before_record_change(&mut self, key: &ServiceKey) {
-        let is_sensitive = self.depends_on_records(key);
-        *self.changed_records.entry(key.clone()).or_default() |= is_sensitive;
-    }
-
     /// Sets the record of the instance at `position` in a publication, and returns whether it has changed.
     pub(in crate::naming) fn set_record(
         &mut self,
@@ -59,7 +47,7 @@ impl Registry {
         let Some(slot) = slot.filter(|instance| instance.check != check) else { return false };
         let new = Arc::new(Instance { check, ..Instance::clone(slot) });
         let previous = std::mem::replace(slot, new.clone());
-        self.before_record_change(key);
+        self.changed_records.insert(key.clone());
         self.update_draft(key, &[previous], &[new]);
         true
     }

@@ -46,7 +46,7 @@ impl Naming {
         while work < MAX_READ_SUBSCRIPTIONS
             && let Some(service) = services.pop()
         {
-            let all = self.registry.subscribers.get(&service);
+            let all = self.registry.subscribers.get(&service).map(|all| all.by_client());
             let subscribers = all.map_or(0, BTreeMap::len);
             let read = all.into_iter().flat_map(BTreeMap::values).take(MAX_READ_SUBSCRIPTIONS);
             // SDKs send these in place of a name.
@@ -62,7 +62,7 @@ impl Naming {
 
     /// Returns the number of subscribers on this node, for each service that has any.
     pub fn subscriber_counts(&self) -> Vec<(ServiceKey, usize)> {
-        let counts = self.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.len()));
+        let counts = self.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.by_client().len()));
         counts.filter(|(_, count)| *count > 0).collect()
     }
 

@@ -114,7 +114,7 @@ impl Naming {
         let subscribed = self.registry.subscribers.iter().filter(|(key, _)| is_visible(key));
         let publishers =
             services.flat_map(|(_, service)| service.publications.iter().map(|(client, _)| client));
-        publishers.chain(subscribed.flat_map(|(_, all)| all.keys())).cloned().collect()
+        publishers.chain(subscribed.flat_map(|(_, all)| all.by_client().keys())).cloned().collect()
     }
 
     /// Returns whether a client publishes in, or subscribes to, a service for which `is_visible` holds.
@@ -159,7 +159,8 @@ impl Naming {
 
     /// Returns the subscriptions to a service.
     pub fn subscribers(&self, service: &ServiceKey) -> Vec<Arc<Subscription>> {
-        self.registry.subscribers.get(service).map(|all| all.values().cloned().collect()).unwrap_or_default()
+        let all = self.registry.subscribers.get(service);
+        all.map(|all| all.by_client().values().cloned().collect()).unwrap_or_default()
     }
 
     /// Returns `instance` with its overlay and mask applied.

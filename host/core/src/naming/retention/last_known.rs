@@ -285,7 +285,7 @@ impl Naming {
         }
         for (service, instances) in lists {
             let instances: Vec<_> = instances.into_iter().map(|one| self.as_saved(&service, one)).collect();
-            self.add_last_known(now, &service, |last_known| {
+            self.add_last_known(&service, |last_known| {
                 instances.into_iter().for_each(|instance| last_known.own.add(&service, instance));
             });
         }
@@ -304,12 +304,7 @@ impl Naming {
     }
 
     /// Lists the instances of `service` that `add` adds, except those that are registered.
-    fn add_last_known(
-        &mut self,
-        now: Millis,
-        service: &ServiceKey,
-        add: impl FnOnce(&mut LastKnownInstances),
-    ) {
+    fn add_last_known(&mut self, service: &ServiceKey, add: impl FnOnce(&mut LastKnownInstances)) {
         if self.is_ephemeral(service) == Some(false) {
             return;
         }
@@ -321,7 +316,7 @@ impl Naming {
             }
         }
         self.registry.invalidate_draft(service);
-        self.mark_changed(now, service);
+        self.mark_changed(service);
     }
 
     /// Returns whether this member lists instances that it saved, or may still restore some.
@@ -371,7 +366,7 @@ impl Naming {
         for (service, instances) in page.lists {
             let instances = instances.into_iter().map(Arc::unwrap_or_clone);
             let instances: Vec<_> = instances.map(|one| self.as_saved(&service, one)).collect();
-            self.add_last_known(now, &service, |last_known| {
+            self.add_last_known(&service, |last_known| {
                 instances.into_iter().for_each(|instance| last_known.borrow(&service, instance));
             });
         }
@@ -505,7 +500,7 @@ impl Naming {
     pub(in crate::naming) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
-        self.mark_changed(now, service);
+        self.mark_changed(service);
     }
 
     /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has
@@ -533,7 +528,7 @@ impl Naming {
                 self.effects.push(Effect::Unpublish(service.clone()));
             }
             self.registry.invalidate_draft(&service);
-            self.mark_changed(now, &service);
+            self.mark_changed(&service);
         }
     }
 }

@@ -42,6 +42,7 @@ pub(crate) enum Invariant {
     RecoveryNeedsAPass,
     SteadyInstanceCausesNoWrites,
     AbsenceRevivesNothing,
+    SubscriberHoldsCurrentList,
 }
 
 impl Invariant {
@@ -73,6 +74,7 @@ impl Invariant {
             | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
             Self::AbsenceRevivesNothing => "operations/clustering.md: after a long absence",
             Self::ServiceIsDownUntilOneWorks => "operations/services.md: the state of a service",
+            Self::SubscriberHoldsCurrentList => "reference/pushes.md",
             Self::RecoveryNeedsAPass => "operations/events.md: service.up",
         }
     }

@@ -8,6 +8,7 @@ mod invariants;
 mod network;
 mod nodes;
 mod providers;
+mod subscribers;
 mod targets;
 
 pub(crate) use absence::Absence;
@@ -17,7 +18,7 @@ pub(crate) use invariants::Invariant;
 use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList};
 use muster_core::events::{HealthHistory, ServiceTracker};
-use muster_core::naming::{Naming, ServiceSnapshot, TargetId};
+use muster_core::naming::{Naming, ServiceSnapshot, Subscription, TargetId};
 use muster_core::plugin::Outcome;
 use muster_core::{ClientId, Instance, ServiceKey};
 use std::cmp::Reverse;
@@ -120,6 +121,10 @@ pub(crate) enum InjectedBug {
     WritesEveryHeartbeat,
     /// A node does not notice that it was frozen.
     MissesItsAbsence,
+    /// A failed push is not retried.
+    DropsRetries,
+    /// The naming state does not learn that a service has a push filter.
+    HidesTheFilter,
 }
 
 enum Packet {
@@ -145,6 +150,8 @@ enum Event {
     Connection(usize),
     Provider(usize),
     Fleet,
+    Subscriber(usize),
+    PushTimeout(usize, Arc<Subscription>),
     Beat(usize),
     InjectFaults,
     Restart(usize),
@@ -225,6 +232,7 @@ pub(crate) struct World {
     grpc: Vec<GrpcClient>,
     providers: Vec<providers::Provider>,
     fleet: fleet::Fleet,
+    subscribers: subscribers::Subscribers,
     absence: absence::AbsenceState,
     calls: u64,
     /// Number of addresses given to clients.
@@ -266,6 +274,7 @@ impl World {
             grpc: Vec::new(),
             providers: Vec::new(),
             fleet: fleet::Fleet::default(),
+            subscribers: subscribers::Subscribers::default(),
             absence: absence::AbsenceState::default(),
             calls: 0,
             deployments: 0,
@@ -310,6 +319,7 @@ impl World {
     }
 
     pub(crate) fn run(mut self) {
+        self.add_subscribers();
         self.run_to(FAULT_PERIOD);
         self.heal();
         let has_last_known = self.plan.blackouts || self.plan.crashes;
@@ -388,6 +398,8 @@ impl World {
             Event::Connection(client) => self.connection(client),
             Event::Provider(index) => self.provide(index),
             Event::Fleet => self.run_fleet(),
+            Event::Subscriber(index) => self.run_subscriber(index),
+            Event::PushTimeout(node, to) => self.retry_push(node, &to),
             Event::Beat(client) => {
                 self.assert_stable_service_listed();
                 self.assert_connections_listed();

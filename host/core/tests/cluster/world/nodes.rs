@@ -100,6 +100,7 @@ impl World {
             self.inspect_effect(node, &effect);
         }
         self.execute_check_effect(node, &effect);
+        self.deliver_push(node, &effect);
         if let Effect::Publish(snapshot) = &effect {
             self.assert_return_is_harmless(node, snapshot);
         }
@@ -126,8 +127,12 @@ impl World {
                 sim_node.published.insert(snapshot.key.clone(), snapshot.clone());
                 self.assert_steady_targets_healthy(&snapshot.instances);
                 self.assert_beating_instances_healthy(node, &snapshot);
+                self.expose_to_subscribers(node, &snapshot.key);
             }
-            Effect::Unpublish(key) => drop(sim_node.published.remove(&key)),
+            Effect::Unpublish(key) => {
+                sim_node.published.remove(&key);
+                self.expose_to_subscribers(node, &key);
+            }
             Effect::Send { to: UNKNOWN_MEMBER, .. } => {}
             Effect::Send { to, message } => {
                 self.transmit(node, to.0 as usize - 1, Packet::Message(*message));

@@ -1,0 +1,201 @@
+//! Decides which subscribers get a push.
+//!
+//! A subscriber is left out only if its list was the same in every snapshot since its last push, because it
+//! may have queried any of them.
+
+use crate::ids::{ClientId, ServiceKey};
+use crate::naming::lists::change::SnapshotPair;
+use crate::naming::lists::push::PendingPush;
+use crate::naming::{
+    Effect, InstanceQuery, MAX_STEP_ITEMS, Naming, PUSH_RETRY_DELAY, ServiceSnapshot, Subscription,
+};
+use crate::scope::Scope;
+use crate::time::Millis;
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+
+/// The time by which the clock of a client's previous member may be ahead of this node's.
+///
+/// The Go SDK drops lists until their time has passed that of its own. So a list that changed within this
+/// time, before or after a subscription, is pushed again this long after it.
+pub const CLOCK_TOLERANCE: Millis = Millis::from_secs(10);
+
+/// The subscriptions that are younger than [`CLOCK_TOLERANCE`].
+#[derive(Debug, Default)]
+pub(in crate::naming) struct RecentSubscriptions {
+    /// With the times at which they reach that age, in order.
+    expiries: VecDeque<(Millis, Weak<Subscription>)>,
+    /// The latest change that no service's entry records. It counts for all services.
+    other_change_at: Option<Millis>,
+}
+
+impl RecentSubscriptions {
+    pub(in crate::naming) fn next_deadline(&self) -> Option<Millis> {
+        self.expiries.front().map(|(at, _)| *at)
+    }
+}
+
+impl Naming {
+    /// Schedules a retry of a failed push, if the client is still subscribed.
+    pub fn push_failed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+        if self.registry.subscribers.get(service).is_some_and(|all| all.by_client().contains_key(client)) {
+            self.pushes.schedule_one(now, PUSH_RETRY_DELAY, service, client);
+        }
+    }
+
+    /// Pushes the matching services again, for when their lists are presented differently although no
+    /// instance changed.
+    pub fn repush(&mut self, now: Millis, matches: impl Fn(&ServiceKey) -> bool) {
+        self.recent_subscriptions.other_change_at = Some(now);
+        for service in self.registry.subscribers.keys().filter(|service| matches(service)) {
+            self.pushes.schedule_all(now, service);
+        }
+    }
+
+    /// Sets the services that have a push filter. Their lists also depend on the instances that only the
+    /// filter sees.
+    pub fn set_filtered_services(&mut self, scopes: Vec<Scope>) {
+        self.filtered_services = scopes;
+    }
+
+    /// Returns since when a push to this subscriber has been scheduled, if one is.
+    pub fn push_pending_since(&self, subscription: &Subscription) -> Option<Millis> {
+        self.pushes.pending_since(subscription)
+    }
+
+    pub(super) fn schedule_first_push(&mut self, now: Millis, subscription: &Arc<Subscription>) {
+        let Subscription { client, service, .. } = &**subscription;
+        self.pushes.schedule_one(now, self.options.push_delay, service, client);
+        // UDP subscribers poll.
+        if matches!(client, ClientId::Connection(_)) {
+            self.recent_subscriptions
+                .expiries
+                .push_back((now + CLOCK_TOLERANCE, Arc::downgrade(subscription)));
+        }
+    }
+
+    /// Schedules the pushes that [`CLOCK_TOLERANCE`] describes.
+    pub(in crate::naming) fn repeat_for_recent_subscriptions(&mut self, now: Millis) {
+        let RecentSubscriptions { expiries, other_change_at } = &mut self.recent_subscriptions;
+        let due = std::iter::from_fn(|| expiries.pop_front_if(|(at, _)| *at <= now));
+        for (expiry, subscription) in due.take(MAX_STEP_ITEMS) {
+            let Some(subscription) = subscription.upgrade() else { continue };
+            let Subscription { client, service, .. } = &*subscription;
+            let changed_at = self.registry.services.get(service).map(|entry| entry.unchanged_since());
+            if changed_at
+                .max(*other_change_at)
+                .is_some_and(|at| at + CLOCK_TOLERANCE + CLOCK_TOLERANCE > expiry)
+            {
+                self.pushes.schedule_one(now, self.options.push_delay, service, client);
+            }
+        }
+        expiries.shrink_to(4 * expiries.len());
+    }
+
+    /// Schedules a push to the subscribers whose list differs between two consecutive snapshots. `None`
+    /// stands for a service without an entry.
+    pub(in crate::naming) fn schedule_pushes(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        snapshots: [Option<&ServiceSnapshot>; 2],
+    ) {
+        if !self.schedule_changed_lists(now, service, snapshots) {
+            return;
+        }
+        match self.registry.services.get_mut(service) {
+            Some(entry) => entry.record_list_change(now),
+            None => self.recent_subscriptions.other_change_at = Some(now),
+        }
+    }
+
+    /// Returns `false` if it is certain that no subscriber's list has changed.
+    fn schedule_changed_lists(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        snapshots: [Option<&ServiceSnapshot>; 2],
+    ) -> bool {
+        let Some(subscribers) = self.registry.subscribers.get(service) else { return true };
+        let is_empty = snapshots.map(|snapshot| snapshot.map(|snapshot| snapshot.instances.is_empty()));
+        let snapshots = match (snapshots, is_empty) {
+            (_, [Some(true), Some(true)]) => return false,
+            ([Some(old), Some(new)], [Some(false), Some(false)]) => [old, new],
+            // Whatever their clusters: the restart hold or unfitness may have withheld the empty list.
+            (_, [_, Some(false)]) => {
+                self.pushes.schedule_all(now, service);
+                return true;
+            }
+            // A client that re-registers first deregisters. Delay the empty list so that subscribers never
+            // see that gap.
+            _ => {
+                self.pushes.schedule_all_delayed(now, service);
+                return true;
+            }
+        };
+        let mut pair = None;
+        let mut has_changed = false;
+        for clusters in subscribers.clusters() {
+            if self.pushes.is_scheduled(now, service, clusters) {
+                has_changed = true;
+                continue;
+            }
+            let pair = pair.get_or_insert_with(|| {
+                let has_dependents = self.checks.masks(service).is_some()
+                    || self.registry.services.get(service).is_none_or(|entry| entry.may_have_dependents());
+                let is_filtered = self.filtered_services.iter().any(|scope| scope.covers_service(service));
+                SnapshotPair::new(snapshots, has_dependents, is_filtered)
+            });
+            let protection = self.options.protection;
+            let query = InstanceQuery { clusters, healthy_only: false, enabled_only: true, protection };
+            if let Some(change) = pair.compare(&query) {
+                self.pushes.schedule_change(now, service, clusters, change);
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
+    pub(in crate::naming) fn push_due(&mut self, now: Millis) {
+        for (service, push) in self.pushes.take_due(now) {
+            if self.switches.push_enabled {
+                self.push(now, &service, &push);
+            }
+        }
+    }
+
+    fn push(&mut self, now: Millis, service: &ServiceKey, push: &PendingPush) {
+        let Some(subscribers) = self.registry.subscribers.get(service).map(|all| all.by_client()) else {
+            return;
+        };
+        let to: Vec<_> = if push.to.is_for_change() {
+            subscribers.values().filter(|subscription| push.to.contains(subscription)).cloned().collect()
+        } else {
+            push.to.clients.iter().filter_map(|id| subscribers.get(id)).cloned().collect()
+        };
+        let entry = self.registry.services.get(service);
+        let was_published = entry.is_some_and(|entry| entry.ever_published);
+        let snapshot = entry.and_then(|entry| entry.snapshot.clone());
+        let snapshot = snapshot.or_else(|| self.publish_snapshot(now, service));
+        let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
+        if push.to.is_for_change() {
+            self.pushes.throttle(now, service, to.len().saturating_mul(snapshot.instances.len()));
+        }
+        if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
+            return; // All lists are pushed again when that changes.
+        }
+        if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {
+            return self.hold(service, &to);
+        }
+        self.held.remove(service);
+        if !to.is_empty() {
+            self.effects.push(Effect::Push { since: push.since, snapshot, to });
+        }
+    }
+
+    /// Returns the snapshot pushed for an unknown service.
+    fn empty_snapshot(&mut self, service: &ServiceKey) -> Arc<ServiceSnapshot> {
+        self.revision += 1;
+        Arc::new(ServiceSnapshot::empty(service.clone(), self.revision))
+    }
+}

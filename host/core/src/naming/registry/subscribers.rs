@@ -1,0 +1,43 @@
+//! The subscribers of one service.
+
+use crate::ids::ClientId;
+use crate::naming::Subscription;
+use arcstr::ArcStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug, Default)]
+pub(in crate::naming) struct ServiceSubscribers {
+    by_client: BTreeMap<ClientId, Arc<Subscription>>,
+    /// The number of subscriptions with each value of [`Subscription::clusters`].
+    by_clusters: BTreeMap<ArcStr, usize>,
+}
+
+impl ServiceSubscribers {
+    pub(in crate::naming) const fn by_client(&self) -> &BTreeMap<ClientId, Arc<Subscription>> {
+        &self.by_client
+    }
+
+    /// Returns the distinct selections of service clusters.
+    pub(in crate::naming) fn clusters(&self) -> impl Iterator<Item = &ArcStr> {
+        self.by_clusters.keys()
+    }
+
+    /// Adds or replaces a client's subscription. Returns whether the client is new.
+    pub(in crate::naming) fn insert(&mut self, subscription: Arc<Subscription>) -> bool {
+        let was_known = self.remove(&subscription.client);
+        *self.by_clusters.entry(subscription.clusters.clone()).or_default() += 1;
+        self.by_client.insert(subscription.client.clone(), subscription);
+        !was_known
+    }
+
+    /// Returns whether the client was subscribed.
+    pub(in crate::naming) fn remove(&mut self, client: &ClientId) -> bool {
+        let Some(removed) = self.by_client.remove(client) else { return false };
+        match self.by_clusters.get_mut(&removed.clusters) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.by_clusters.remove(&removed.clusters)),
+        }
+        true
+    }
+}
