@@ -2,7 +2,7 @@
 
 use crate::common::{MissingMember, ServiceParams};
 use crate::naming::{CheckSource, InstanceOrigin, InstanceOverrides, InstanceValues};
-use crate::views::{CheckOutcome, ServiceName};
+use crate::views::{CheckOutcome, PushState, ServiceName};
 use muster_core::check_state::CheckState;
 use serde_json::{Number, Value};
 use std::collections::BTreeMap;
@@ -222,6 +222,9 @@ types! {
         pub subscriptions: usize,
         /// Null on a standalone node, or without a subscription.
         pub member: Option<String>,
+        /// Null for UDP, or without a subscription.
+        #[serde(default)]
+        pub push: Option<PushState>,
     }
 
     pub struct ExplainedQuery {

@@ -351,7 +351,7 @@ codes! {
         Unknown,
     }
 
-    /// `pending`: a push is outstanding. `failing`: the client has let pushes time out.
+    /// `pending`: a push waits for its turn or for its acknowledgement. `failing`: the client has let pushes time out.
     pub enum PushDelivery {
         Acknowledged,
         Pending,

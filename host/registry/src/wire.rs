@@ -7,6 +7,7 @@ use bytes::Bytes;
 use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
 use muster_core::{Millis, ServiceKey};
 use serde::{Serialize, Serializer};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
@@ -141,25 +142,30 @@ impl ServiceInfoHead<'_> {
     }
 
     /// Like [`ServiceInfoHead::write`], with the bare name that gRPC clients expect (N022).
-    pub fn write_bare(&self, keys: KeySet, out: &mut Vec<u8>) {
-        self.write_named(self.service.name(), true, keys, out);
+    /// Returns the position of the digits of `lastRefTime` in `out`.
+    pub fn write_bare(&self, keys: KeySet, out: &mut Vec<u8>) -> Range<usize> {
+        self.write_named(self.service.name(), true, keys, out)
     }
 
     /// Written by hand, because this is most of the cost of a query.
-    fn write_named(&self, name: &str, with_group: bool, keys: KeySet, out: &mut Vec<u8>) {
+    fn write_named(&self, name: &str, with_group: bool, keys: KeySet, out: &mut Vec<u8>) -> Range<usize> {
         text(out, b"{\"name\":", name);
         if with_group {
             text(out, b",\"groupName\":", self.service.group());
         }
         text(out, b",\"clusters\":", self.clusters);
         field(out, b",\"cacheMillis\":", &self.cache_millis);
-        field(out, b",\"lastRefTime\":", &self.last_ref_time);
+        out.extend_from_slice(b",\"lastRefTime\":");
+        let start = out.len();
+        field(out, b"", &self.last_ref_time);
+        let time = start..out.len();
         out.extend_from_slice(b",\"checksum\":\"\",\"allIPs\":false,\"valid\":true");
         field(out, b",\"reachProtectionThreshold\":", &self.protected);
         if keys == KeySet::AllVersions {
             text(out, b",\"allIps\":false,\"dom\":", self.service.as_grouped());
         }
         out.extend_from_slice(b",\"hosts\":");
+        time
     }
 }
 

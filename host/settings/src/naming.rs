@@ -16,6 +16,8 @@ pub struct NamingSettings {
     /// Delay from a change to its push; changes in between are coalesced. Source: Nacos
     /// `nacos.naming.push.pushTaskDelay`.
     pub push_delay: Duration,
+    /// Whether large lists are compressed for the gRPC subscribers that accept gzip.
+    pub push_compression: bool,
     /// The time after startup in which last-known instances are served, and lists that are empty only because
     /// no client has re-registered are not pushed.
     pub restart_hold: Duration,
@@ -91,6 +93,7 @@ impl NamingSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         Self {
             push_delay: section.within("push-delay", Duration::from_millis(PUSH_DELAY.0), &PUSH_DELAY_RANGE),
+            push_compression: section.get("push-compression", true),
             restart_hold: section.within(
                 "restart-hold",
                 Duration::from_millis(RESTART_HOLD.0),
@@ -126,6 +129,7 @@ impl NamingSettings {
     pub fn options(&self) -> NamingOptions {
         NamingOptions {
             push_delay: millis(self.push_delay),
+            protection: self.protection,
             restart_hold: millis(self.restart_hold),
             reconnect_grace: millis(self.reconnect_grace),
             isolation_grace: millis(self.isolation_grace),

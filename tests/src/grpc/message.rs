@@ -68,6 +68,8 @@ pub struct Message {
     pub text: String,
     /// Parsed body.
     pub json: Value,
+    /// Size of the payload as it was sent.
+    pub wire_bytes: usize,
 }
 
 impl fmt::Debug for Message {
@@ -83,7 +85,12 @@ impl Message {
         let text = String::from_utf8(value).expect("UTF-8");
         let json: Value = serde_json::from_str(&text).expect("JSON");
         assert!(!contains_null(&json), "N024: a null in {text}");
-        Self { kind: payload.metadata.map(|metadata| metadata.kind).unwrap_or_default(), text, json }
+        Self {
+            kind: payload.metadata.map(|metadata| metadata.kind).unwrap_or_default(),
+            text,
+            json,
+            wire_bytes: bytes.len(),
+        }
     }
 
     /// `ip:port=healthy` of each host of its service, sorted.

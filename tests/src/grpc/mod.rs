@@ -66,6 +66,7 @@ pub fn wait<T>(future: impl Future<Output = T>) -> T {
 struct ConnectionState {
     received: Mutex<Vec<Message>>,
     auto_reply: AtomicBool,
+    accepts_gzip: AtomicBool,
     send_stream: Mutex<Option<SendStream<Bytes>>>,
     closed: AtomicBool,
     stream_closed: AtomicBool,
@@ -230,6 +231,13 @@ impl Grpc {
         Message::read(&self.call_raw("/Request/request", &message).expect("a payload"))
     }
 
+    /// Makes the stream that it will open accept gzip, as that of the Java SDK does.
+    #[must_use]
+    pub fn accepting_gzip(self) -> Self {
+        self.shared.accepts_gzip.store(true, Ordering::Relaxed);
+        self
+    }
+
     /// Opens the stream and reads it.
     #[track_caller]
     pub fn open(&self) {
@@ -243,7 +251,10 @@ impl Grpc {
         let handler = async move {
             let read = async {
                 let mut body = response.await?.into_body();
-                read_messages(&mut body, |bytes| shared.on_message(Message::read(bytes))).await
+                read_messages(&mut body, |bytes, wire_bytes| {
+                    shared.on_message(Message { wire_bytes, ..Message::read(bytes) })
+                })
+                .await
             };
             // Tests check for themselves how the stream ended.
             let _: Result<(), h2::Error> = read.await;
@@ -384,8 +395,11 @@ async fn open_stream(
     shared: &ConnectionState,
 ) -> h2::client::ResponseFuture {
     sender = sender.ready().await.expect("the transport is open");
-    let (response, send_stream) =
-        sender.send_request(request(authority, "/BiRequestStream/requestBiStream"), false).expect("a stream");
+    let mut request = request(authority, "/BiRequestStream/requestBiStream");
+    if shared.accepts_gzip.load(Ordering::Relaxed) {
+        request.headers_mut().insert("grpc-accept-encoding", http::HeaderValue::from_static("gzip"));
+    }
+    let (response, send_stream) = sender.send_request(request, false).expect("a stream");
     *shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(send_stream);
     response
 }

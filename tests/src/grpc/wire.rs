@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use std::fmt;
+use std::io::Read;
 
 /// A failure at the gRPC or transport level.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,9 +53,10 @@ pub(super) async fn read_all(body: &mut RecvStream) -> Result<Vec<u8>, h2::Error
     Ok(bytes)
 }
 
+/// Passes each message to `on_message`, with its size on the wire.
 pub(super) async fn read_messages(
     body: &mut RecvStream,
-    mut on_message: impl FnMut(&[u8]),
+    mut on_message: impl FnMut(&[u8], usize),
 ) -> Result<(), h2::Error> {
     let mut buffer: Vec<u8> = Vec::new();
     while let Some(chunk) = body.data().await {
@@ -66,7 +68,15 @@ pub(super) async fn read_messages(
             if buffer.len() < 5 + length {
                 break;
             }
-            on_message(&buffer[5..5 + length]);
+            let message = &buffer[5..5 + length];
+            if buffer[0] == 1 {
+                // Reads one gzip member only, as some clients do.
+                let mut inflated = Vec::new();
+                flate2::bufread::GzDecoder::new(message).read_to_end(&mut inflated).expect("gzip");
+                on_message(&inflated, length);
+            } else {
+                on_message(message, length);
+            }
             buffer.drain(..5 + length);
         }
     }

@@ -34,7 +34,12 @@ pub(crate) fn subscribe(sdk: &'static Sdk) -> ScenarioResult {
         consumer.wait_change(&s, SHORT_TIMEOUT, &hosts);
     }
     node.delete(format!("/nacos/v1/ns/instance?serviceName={s}&ip={first}&port=1")).ok();
-    consumer.wait_change(&s, SHORT_TIMEOUT, &hosts[1..]);
+    hosts.remove(0);
+    consumer.wait_change(&s, SHORT_TIMEOUT, &hosts);
+    // Large enough to be compressed.
+    hosts.extend((0..50).map(|_| register_anchor(&node, &s, "public", &addr())));
+    hosts.sort();
+    consumer.wait_change(&s, SHORT_TIMEOUT, &hosts);
     Ok(())
 }
 

@@ -1,7 +1,8 @@
-//! Many restarts under many Java providers, some of which reconnect twice. That happens mostly on a busy machine.
+//! Restarts under real clients. Some of many Java providers reconnect twice, mostly on a busy machine.
 
-use crate::common::healthy_host;
-use muster_tests::client::{Client, JAVA_2, JAVA_3};
+use crate::common::{healthy_host, register_anchor};
+use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_3};
+use muster_tests::clock::FakeClock;
 use muster_tests::ports::free_port;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Config, Node, eventually};
@@ -91,5 +92,37 @@ fn restarts_of_a_cluster_push_no_empty_list() {
         cluster.wait_all_ready();
         applications.assert_return(cluster.node(0), restart);
         println!("restart {restart} of the cluster emptied no list");
+    }
+}
+
+/// The list changes while its subscribers move, and the clock of their next member may be behind.
+#[test]
+fn subscribers_hold_the_current_list_after_each_member_has_restarted() {
+    let clocks = [0, 4, 8].map(|seconds| {
+        let clock = FakeClock::new();
+        clock.set_offset(seconds);
+        clock
+    });
+    let mut cluster = Cluster::start_with_clocks(&clocks);
+    cluster.wait_all_ready();
+    let consumers = Client::start_for_cluster([&JAVA_3, &GO_GRPC, &PYTHON_3], cluster.ports());
+    let mut hosts = Vec::new();
+    let mut add = |node: &Node, count: usize| {
+        for _ in 0..count {
+            hosts.push(register_anchor(node, "orders", "public", &format!("127.0.1.{}", hosts.len() + 1)));
+        }
+        hosts.sort();
+        hosts.clone()
+    };
+    add(cluster.node(0), 30);
+    consumers.iter().for_each(|consumer| assert_eq!(consumer.subscribe("orders"), Ok(())));
+    for member in [2, 1, 0] {
+        let expected = add(cluster.node(member), 1);
+        consumers.iter().for_each(|consumer| consumer.wait_change("orders", TIMEOUT, &expected));
+        cluster.stop(member);
+        let expected = add(cluster.node((member + 1) % 3), 1);
+        cluster.revive(member);
+        cluster.wait_all_ready();
+        consumers.iter().for_each(|consumer| consumer.wait_change("orders", TIMEOUT, &expected));
     }
 }

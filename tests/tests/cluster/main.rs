@@ -35,6 +35,7 @@ mod outsiders;
 mod overview;
 mod plugin_restarts;
 mod plugins;
+mod pushes;
 mod readiness;
 mod rollouts;
 mod secret_rotation;

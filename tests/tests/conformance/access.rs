@@ -112,7 +112,7 @@ fn a023_a042_a043_read_permission_is_limited_to_its_namespace() {
 
 /// A subscription lasts as long as its connection, but the permission can be revoked earlier.
 #[test]
-fn revoking_a_permission_stops_pushes() {
+fn revoking_a_permission_stops_pushes_until_it_is_granted_again() {
     let (admin, service) = (UserSession::admin(node()), name("orders"));
     let clients = ["robin", "max"].map(|user| {
         let user = admin.create_user(user, &[("dev:*:*", "r")]);
@@ -137,6 +137,8 @@ fn revoking_a_permission_stops_pushes() {
     clients[1].wait_push(SHORT_TIMEOUT, &service, &["127.0.0.1:1=true", "127.0.0.1:2=true"]);
     let received = clients[0].received_of("NotifySubscriberRequest");
     assert!(received.iter().all(|push| push.hosts() == ["127.0.0.1:1=true"]), "{received:?}");
+    admin.send("POST", "/nacos/v1/auth/permissions?role=role-of-robin&resource=dev:*:*&action=r").json();
+    clients[0].wait_push(SHORT_TIMEOUT, &service, &["127.0.0.1:1=true", "127.0.0.1:2=true"]);
 }
 
 #[test]

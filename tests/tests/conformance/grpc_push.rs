@@ -4,6 +4,7 @@ use crate::common::{
     LONG_LIVED, SHORT_TIMEOUT, TIMER_DEADLINE, client, deregister, grpc_register, grpc_subscribe,
     instance_body, node, register, secs, service_body,
 };
+use muster_tests::cli::muster_at;
 use muster_tests::grpc::{SETUP, wait};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, Stopwatch, addr, assert_not_before, eventually, name, never};
@@ -102,12 +103,19 @@ fn n254_n259_n260_first_change_is_pushed_immediately_and_later_ones_are_coalesce
     client.wait_for(SHORT_TIMEOUT, |message| message.kind == PUSH);
     set_weight(&client, &s, &ip, 3);
     set_weight(&client, &s, &ip, 4);
+    let explain = ["explain", "subscriber", &s, "127.0.0.1"];
+    let (_, text) = muster_at(&node, &explain);
+    assert!(text.contains("pending: it may still have") || clock.elapsed() > secs(10.0), "{text}");
     eventually(TIMER_DEADLINE, || {
         ensure(client.received_of(PUSH).len() == 2, || format!("{:?}", client.received()))
     });
     assert_not_before(clock.elapsed(), 10.0);
     never(secs(1.2), || ensure(client.received_of(PUSH).len() == 2, || format!("{:?}", client.received())));
     assert_eq!(weights(&client), [2.0, 4.0]);
+    eventually(SHORT_TIMEOUT, || {
+        let (_, text) = muster_at(&node, &explain);
+        ensure(text.contains("acknowledged"), || text)
+    });
 }
 
 #[test]
@@ -142,7 +150,8 @@ fn n262_n263_n264_unacknowledged_push_is_retried_for_that_client_only() {
     let ids: BTreeSet<_> =
         unresponsive.received_of(PUSH).iter().map(|push| push.json["requestId"].to_string()).collect();
     assert_eq!(ids.len(), unresponsive.received_of(PUSH).len());
-    assert_eq!(responsive.received_of(PUSH).len(), 1);
+    // The second push of a new subscription comes after 10 s.
+    assert!(responsive.received_of(PUSH).len() == 1 || clock.elapsed() > secs(10.0));
     // Other clients still get their pushes.
     set_weight(&provider, &s, &ip, 5);
     eventually(SHORT_TIMEOUT, || {
@@ -181,6 +190,45 @@ fn n267_an_operators_weight_is_pushed() {
     eventually(SHORT_TIMEOUT, || {
         ensure(weights(&client).contains(&7.0), || format!("{:?}", weights(&client)))
     });
+}
+
+/// The Go SDK drops a list whose time is not later than that of its own.
+#[test]
+fn list_times_rise_strictly_on_a_connection() {
+    let node = Node::with(Config::new().text("naming", "push-delay", "0s"));
+    let (client, s, ip) = (Grpc::connect(node.grpc()).set_up(SETUP), name("orders"), addr());
+    let time = |message: &Value| message["serviceInfo"]["lastRefTime"].as_u64().unwrap();
+    let mut times = Vec::new();
+    for weight in 1..=100 {
+        times.push(time(&subscribe(&client, &s, true, "")));
+        set_weight(&client, &s, &ip, weight);
+    }
+    eventually(SHORT_TIMEOUT, || ensure(weights(&client).last() == Some(&100.0), || "not pushed".into()));
+    let pushed: Vec<_> = client.received_of(PUSH).iter().map(|push| time(&push.json)).collect();
+    assert!(times.is_sorted() && pushed.is_sorted(), "{times:?} {pushed:?}");
+    assert_eq!(times.iter().chain(&pushed).collect::<BTreeSet<_>>().len(), times.len() + pushed.len());
+}
+
+#[test]
+fn large_list_is_compressed_for_streams_that_accept_gzip() {
+    let uncompressed = Node::with(Config::new().set("naming", "push-compression", "false"));
+    for (node, instances, is_compressed) in
+        [(node(), 50, true), (node(), 2, false), (&uncompressed, 50, false)]
+    {
+        let service = name("orders");
+        (0..instances).for_each(|_| register(node, &service, &addr(), LONG_LIVED));
+        let [plain, gzip] =
+            [Grpc::connect(node.grpc()), Grpc::connect(node.grpc()).accepting_gzip()].map(|client| {
+                let client = client.set_up(SETUP);
+                grpc_subscribe(&client, &service);
+                client.wait_for(SHORT_TIMEOUT, |message| message.kind == PUSH)
+            });
+        assert_eq!(gzip.hosts().len(), instances);
+        assert_eq!(gzip.json["serviceInfo"]["hosts"], plain.json["serviceInfo"]["hosts"]);
+        assert!(plain.wire_bytes > plain.text.len());
+        let limits = if is_compressed { 0..plain.wire_bytes / 10 } else { gzip.text.len()..usize::MAX };
+        assert!(limits.contains(&gzip.wire_bytes), "{} of {} bytes", gzip.wire_bytes, plain.wire_bytes);
+    }
 }
 
 /// Hyperf and Nacos's nginx module decode each DATA frame as one message.

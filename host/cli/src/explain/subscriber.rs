@@ -8,6 +8,7 @@ use muster_api::explain::{
     ExplainedInstance, ExplainedQuery, ExplainedSubscriber, FilterFault, FilterInputs, FilterStep,
     ListExplanation, ListStep, ListStepKind,
 };
+use muster_api::views::PushDelivery;
 use muster_core::check_state::CheckState;
 
 pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &ListExplanation) -> String {
@@ -15,6 +16,7 @@ pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &Lis
         vec!["subscriber".to_owned(), format!("{}, {}", subscriber.ip, subscribed(subscriber))],
         vec!["sees".into(), format!("{} of {}", selection.shown, selection.known)],
     ];
+    rows.extend(subscriber.push.map(|push| vec!["push".into(), describe_push(push.state).into()]));
     for (index, step) in selection.steps.iter().enumerate() {
         rows.push(vec![format!("{}. {}", index + 1, step.step.as_str()), describe_step(step, query)]);
     }
@@ -30,6 +32,15 @@ fn subscribed(subscriber: &ExplainedSubscriber) -> String {
         Some(member) => format!("subscribed at member {member}{details}"),
         None if subscriber.subscriptions == 0 => format!("no subscription found{details}"),
         None => format!("subscribed{details}"),
+    }
+}
+
+const fn describe_push(state: PushDelivery) -> &'static str {
+    match state {
+        PushDelivery::Acknowledged => "acknowledged",
+        PushDelivery::Pending => "pending: it may still have an earlier list",
+        PushDelivery::Failing => "failing: it does not acknowledge its pushes",
+        PushDelivery::Unknown => "unknown",
     }
 }
 
@@ -121,7 +132,7 @@ mod tests {
         let data = json!({
             "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "orders",
             "known": 4, "shown": 2, "query": {"clusters": "A", "healthyOnly": false},
-            "subscriber": {"ip": "10.9.0.1", "app": "shop", "agent": "", "subscriptions": 1},
+            "subscriber": {"ip": "10.9.0.1", "app": "shop", "agent": "", "subscriptions": 1, "push": {"state": "pending", "since": 5}},
             "steps": [
                 {"step": "clusters", "left": 4, "leftOut": 0},
                 {"step": "disabled", "left": 3, "leftOut": 1},
@@ -146,6 +157,7 @@ mod tests {
         for line in [
             "subscriber     10.9.0.1, subscribed, app shop",
             "sees           2 of 4",
+            "push           pending: it may still have an earlier list",
             "1. clusters    4 left, 0 removed: requested A",
             "2. disabled    3 left, 1 removed",
             "4. protection  reached, all are shown as healthy: 2 of 3 are healthy, threshold 0.80 (nacos)",

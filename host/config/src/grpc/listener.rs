@@ -10,11 +10,10 @@ use crate::index::{is_locked, visible_md5};
 use crate::listener_limit::ListenerLease;
 use crate::{ConfigIndex, ConfigListener, ListenerInfo};
 use arcstr::ArcStr;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
 use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader, GrayRule, Md5};
-use muster_protocols::grpc::{Connection, ServerRequest, encode_server_request};
+use muster_protocols::grpc::{Connection, EncodedMessage, ServerRequest, encode_server_request};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use std::collections::HashMap;
@@ -301,11 +300,11 @@ impl std::fmt::Debug for ChangeNotification {
 }
 
 impl ServerRequest for ChangeNotification {
-    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+    fn encode(&self, id: u64, _: &Connection) -> EncodedMessage {
         let data_id = self.key.data_id();
         let group = self.key.group();
         let body = ChangeNotificationBody { data_id, group, tenant: self.tenant.as_deref() };
-        (encode_server_request("ConfigChangeNotifyRequest", "config", id, &body), Bytes::new())
+        encode_server_request("ConfigChangeNotifyRequest", "config", id, &body).into()
     }
 
     /// Retries until the attempt limit is reached.

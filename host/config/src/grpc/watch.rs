@@ -6,7 +6,6 @@
 use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid};
 use crate::ConfigIndex;
 use arcstr::ArcStr;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
 use muster_core::Millis;
@@ -15,7 +14,8 @@ use muster_core::config::ConfigKey;
 use muster_core::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::fuzzy::{SyncMessage, WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
-    Connection, EmptyBody, GrpcContext, GrpcResult, HandlerError, ServerRequest, encode_server_request,
+    Connection, EmptyBody, EncodedMessage, GrpcContext, GrpcResult, HandlerError, ServerRequest,
+    encode_server_request,
 };
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
@@ -216,8 +216,8 @@ impl std::fmt::Debug for WatchNotification {
 }
 
 impl ServerRequest for WatchNotification {
-    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        (encode_server_request(self.message.kind(), "config", id, &*self.message), Bytes::new())
+    fn encode(&self, id: u64, _: &Connection) -> EncodedMessage {
+        encode_server_request(self.message.kind(), "config", id, &*self.message).into()
     }
 
     fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {

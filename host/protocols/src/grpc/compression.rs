@@ -1,15 +1,25 @@
-//! Decompresses requests. Responses are never compressed. Source: gRPC's `doc/compression.md`.
+//! Decompresses requests, and compresses pushes. Source: gRPC's `doc/compression.md`.
 
+use super::payload::PREFIX_LEN;
 use crate::budget::BufferReservation;
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
+use flate2::{Compress, Compression, Crc, FlushCompress};
 use http::HeaderMap;
+use std::cell::RefCell;
 use std::io::Read;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
 /// Number of bytes decompressed before yielding to other tasks.
 const STEP_BYTES: u64 = 64 << 10;
+
+/// Header that names the compression of a call's messages.
+pub(super) const ENCODING: http::HeaderName = http::HeaderName::from_static("grpc-encoding");
+/// A gzip header without a name or a time. Source: RFC 1952, section 2.3.
+const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+/// The lowest level that computes its own Huffman codes.
+const PUSH_LEVEL: Compression = Compression::new(2);
 
 /// The compression that a request declares for its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,12 +31,84 @@ pub(super) enum MessageEncoding {
 
 impl MessageEncoding {
     pub(super) fn from_headers(headers: &HeaderMap) -> Self {
-        const NAME: http::HeaderName = http::HeaderName::from_static("grpc-encoding");
-        match headers.get(NAME).map(http::HeaderValue::as_bytes) {
+        match headers.get(ENCODING).map(http::HeaderValue::as_bytes) {
             None | Some(b"identity") => Self::Identity,
             Some(b"gzip") => Self::Gzip,
             Some(_) => Self::Unsupported,
         }
+    }
+}
+
+/// Returns whether a request accepts messages that are compressed with gzip.
+pub(super) fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all("grpc-accept-encoding").into_iter().filter_map(|value| value.to_str().ok());
+    lists.flat_map(|list| list.split(',')).any(|name| name.trim() == "gzip")
+}
+
+/// The end of a message, compressed once for all recipients.
+///
+/// Each recipient gets one gzip member: stored blocks with its own start of the message, then these blocks,
+/// then the combined checksum. Not every client reads a second member.
+#[derive(Debug)]
+pub struct CompressedTail {
+    blocks: Bytes,
+    checksum: Crc,
+    original_len: usize,
+}
+
+impl CompressedTail {
+    /// Compresses `tail`.
+    pub fn new(tail: &[u8]) -> Self {
+        thread_local! {
+            /// Its tables take longer to allocate than a list takes to compress.
+            static COMPRESSOR: RefCell<Compress> = RefCell::new(Compress::new(PUSH_LEVEL, false));
+        }
+        let mut blocks = Vec::with_capacity(tail.len() + tail.len() / 8 + 64);
+        let status = COMPRESSOR.with_borrow_mut(|compressor| {
+            compressor.reset();
+            compressor.compress_vec(tail, &mut blocks, FlushCompress::Finish)
+        });
+        // The buffer has room for the worst case, but a partial list must never be sent.
+        if !matches!(status, Ok(flate2::Status::StreamEnd)) {
+            blocks.clear();
+            write_stored(tail, &mut blocks);
+            blocks.extend_from_slice(&[1, 0, 0, 0xff, 0xff]);
+        }
+        let mut checksum = Crc::new();
+        checksum.update(tail);
+        Self { blocks: Bytes::copy_from_slice(&blocks), checksum, original_len: tail.len() }
+    }
+
+    pub(super) const fn original_len(&self) -> usize {
+        self.original_len
+    }
+
+    /// Returns the three parts of the compressed message, given the `start` of the uncompressed one with its
+    /// prefix.
+    pub(super) fn frame(&self, start: &[u8]) -> (Vec<u8>, Bytes, Bytes) {
+        let start = start.get(PREFIX_LEN..).unwrap_or_default();
+        let mut checksum = Crc::new();
+        checksum.update(start);
+        checksum.combine(&self.checksum);
+        let trailer = [checksum.sum().to_le_bytes(), checksum.amount().to_le_bytes()].concat();
+        let mut first = Vec::with_capacity(start.len() + 32);
+        first.extend_from_slice(&[1, 0, 0, 0, 0]);
+        first.extend_from_slice(&GZIP_HEADER);
+        write_stored(start, &mut first);
+        let length = first.len() - PREFIX_LEN + self.blocks.len() + trailer.len();
+        first[1..PREFIX_LEN].copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+        (first, self.blocks.clone(), trailer.into())
+    }
+}
+
+/// Appends `data` as uncompressed blocks, none of which is final. Source: RFC 1951, section 3.2.4.
+fn write_stored(data: &[u8], out: &mut Vec<u8>) {
+    for block in data.chunks(u16::MAX.into()) {
+        let length = u16::try_from(block.len()).unwrap_or(u16::MAX);
+        out.push(0);
+        out.extend_from_slice(&length.to_le_bytes());
+        out.extend_from_slice(&(!length).to_le_bytes());
+        out.extend_from_slice(block);
     }
 }
 
@@ -68,9 +150,18 @@ pub(super) async fn gunzip(
 mod tests {
     use super::*;
     use crate::budget::BufferBudget;
-    use flate2::Compression;
     use std::sync::Arc;
     use tonic::Code;
+
+    #[test]
+    fn gzip_is_accepted_only_by_its_name() {
+        let accepts = |values: &[&str]| {
+            let name = http::HeaderName::from_static("grpc-accept-encoding");
+            accepts_gzip(&values.iter().map(|value| (name.clone(), value.parse().unwrap())).collect())
+        };
+        assert!(accepts(&["gzip"]) && accepts(&["identity, deflate, gzip"]) && accepts(&["zstd", "gzip"]));
+        assert!(!accepts(&[]) && !accepts(&["identity"]) && !accepts(&["x-gzip2"]));
+    }
 
     #[tokio::test]
     async fn decompression_is_bounded_and_checks_its_input() {

@@ -19,8 +19,6 @@ pub struct GrpcCounters {
     pub acknowledged: u64,
     /// Pushes that failed or timed out. Each was retried.
     pub failed: u64,
-    /// Pushes dropped because too many were pending.
-    pub dropped: u64,
     /// Connections rejected by a limit.
     pub refused: u64,
     /// Failed TLS handshakes.
@@ -41,7 +39,6 @@ pub type GrpcRequestStats = RequestStatsSnapshot<{ OUTCOMES.len() }>;
 #[derive(Debug)]
 pub struct GrpcMetrics {
     failed: AtomicU64,
-    dropped: AtomicU64,
     pub(super) refused: AtomicU64,
     pub(super) handshakes_failed: AtomicU64,
     pub(super) resets: AtomicU64,
@@ -53,7 +50,6 @@ impl Default for GrpcMetrics {
     fn default() -> Self {
         Self {
             failed: AtomicU64::default(),
-            dropped: AtomicU64::default(),
             refused: AtomicU64::default(),
             handshakes_failed: AtomicU64::default(),
             resets: AtomicU64::default(),
@@ -67,11 +63,6 @@ impl GrpcMetrics {
     /// Records a failed push, which is retried.
     pub fn failed(&self) {
         increment(&self.failed);
-    }
-
-    /// Records pushes dropped because too many were pending.
-    pub fn dropped(&self, pushes: u64) {
-        self.dropped.fetch_add(pushes, Ordering::Relaxed);
     }
 
     /// Records an acknowledged push and the time since its change.
@@ -97,7 +88,6 @@ impl GrpcMetrics {
         GrpcCounters {
             acknowledged: self.latency.count(),
             failed: read(&self.failed),
-            dropped: read(&self.dropped),
             refused: read(&self.refused),
             handshakes_failed: read(&self.handshakes_failed),
             resets: read(&self.resets),

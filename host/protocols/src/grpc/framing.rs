@@ -5,8 +5,8 @@
 //! `PROTOCOL-HTTP2.md`.
 
 use super::compression::{self, MessageEncoding};
-use super::payload::Payload;
-use super::response::UnaryResponse;
+use super::encoded::EncodedMessage;
+use super::payload::{PREFIX_LEN, Payload};
 use crate::budget::BufferReservation;
 use crate::request_id;
 use bytes::{Buf, Bytes, BytesMut};
@@ -21,8 +21,6 @@ use prost::{DecodeError, Message};
 use std::pin::Pin;
 use tonic::{Code, Status};
 
-/// Length of the message prefix: a compression flag and a length.
-const PREFIX_LEN: usize = 5;
 /// Maximum encoded size of the metadata of a payload (type, headers and client address), in bytes.
 const MAX_METADATA_BYTES: usize = 64 << 10;
 /// Field number of the metadata in a payload.
@@ -174,9 +172,14 @@ fn response_head() -> Response<()> {
     response
 }
 
-/// Sends the response headers of the stream.
-pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
-    respond.send_response(response_head(), false)
+/// Sends the response headers of the stream. With `uses_gzip`, each message says whether it is compressed.
+pub(super) fn send_headers(
+    respond: &mut SendResponse<Bytes>,
+    uses_gzip: bool,
+) -> Result<SendStream<Bytes>, h2::Error> {
+    let mut head = response_head();
+    head.headers_mut().extend(uses_gzip.then(|| (compression::ENCODING, HeaderValue::from_static("gzip"))));
+    respond.send_response(head, false)
 }
 
 /// Ends a stream with the status `UNAVAILABLE`.
@@ -193,7 +196,11 @@ fn send_trailers(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
 }
 
 /// Sends a complete response: one message or an error status.
-pub(super) fn reply(respond: &mut SendResponse<Bytes>, id: RequestId, result: Result<UnaryResponse, Status>) {
+pub(super) fn reply(
+    respond: &mut SendResponse<Bytes>,
+    id: RequestId,
+    result: Result<EncodedMessage, Status>,
+) {
     let mut send_head = |mut head: Response<()>, is_end| {
         request_id::add_to_response(head.headers_mut(), id);
         respond.send_response(head, is_end)

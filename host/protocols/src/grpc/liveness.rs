@@ -4,10 +4,10 @@
 
 use super::GrpcServer;
 use super::connection::{Connection, ServerRequest};
+use super::encoded::EncodedMessage;
 use super::messages::EmptyBody;
 use super::payload::encode_server_request;
 use super::stream::ACK_TIMEOUT;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
 use muster_base::tasks::TaskResult;
@@ -96,8 +96,8 @@ impl ServerRequest for DetectionRequest {
         false
     }
 
-    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        (encode_server_request("ClientDetectionRequest", "internal", id, &EmptyBody {}), Bytes::new())
+    fn encode(&self, id: u64, _: &Connection) -> EncodedMessage {
+        encode_server_request("ClientDetectionRequest", "internal", id, &EmptyBody {}).into()
     }
 
     fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {

@@ -9,6 +9,7 @@ mod connection;
 mod connections;
 mod corked;
 mod counters;
+mod encoded;
 mod error;
 mod framing;
 pub mod fuzzy;
@@ -21,19 +22,19 @@ mod payload;
 mod proxy;
 mod rebalance;
 mod requests;
-mod response;
 mod serve;
 mod stream;
 mod table;
 mod transport;
 
+pub use compression::CompressedTail;
 pub use connection::{ClientInfo, Connection, ConnectionSource, PushKey, PushProgress, ServerRequest};
 pub use counters::{GrpcCounters, GrpcRequestStats, OUTCOMES};
+pub use encoded::EncodedMessage;
 pub use error::HandlerError;
 pub use messages::{EmptyBody, GrpcFailure, codes};
-pub use payload::{Payload, encode_prefix, encode_server_request};
+pub use payload::{Payload, encode_server_request};
 pub use rebalance::{ConnectionCounts, RedirectTarget};
-pub use response::UnaryResponse;
 pub use table::{GrpcContext, GrpcFuture, GrpcResult, GrpcRouteTable, GrpcRoutes};
 
 use crate::access::Authenticator;
@@ -68,6 +69,8 @@ pub struct GrpcOptions {
     pub abilities: &'static [(&'static str, bool)],
     /// Proxies whose clients may state their address.
     pub proxies: TargetAllowList,
+    /// Whether pushes may be compressed for the streams that accept gzip.
+    pub push_compression: bool,
 }
 
 impl Default for GrpcOptions {
@@ -80,6 +83,7 @@ impl Default for GrpcOptions {
             shutdown_timeout: Duration::from_secs(10),
             abilities: &[],
             proxies: TargetAllowList::loopback(),
+            push_compression: true,
         }
     }
 }

@@ -61,9 +61,8 @@ impl OfflineConnection {
     /// Returns the next pending message for the stream.
     pub fn next_outgoing(&self) -> Option<Vec<u8>> {
         let next = self.connection.next(|| self.server.clock.now(), Waker::noop())??;
-        let (head, rest) = encode_outgoing(&self.connection, next);
         // Strip the message prefix.
-        Some([head.get(5..).unwrap_or_default(), &rest].concat())
+        Some(encode_outgoing(&self.connection, next).into_chunks().flatten().skip(5).collect())
     }
 
     /// Returns whether the node has closed the connection.

@@ -13,6 +13,9 @@ use std::collections::HashMap;
 /// A message that fits is sent as one frame, because Hyperf and Nacos's nginx module cannot join frames.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 10;
 
+/// Length of the message prefix: a compression flag and a length.
+pub(super) const PREFIX_LEN: usize = 5;
+
 /// `Payload` of the protocol.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
@@ -117,12 +120,12 @@ pub fn encode_server_request(kind: &str, module: &str, id: u64, rest: &impl Seri
 
 /// Encodes everything that precedes a body of `length` bytes in a framed payload, and reserves
 /// `extra_capacity` further bytes.
-pub fn encode_prefix(kind: &str, length: usize, extra_capacity: usize) -> Vec<u8> {
+pub(super) fn encode_prefix(kind: &str, length: usize, extra_capacity: usize) -> Vec<u8> {
     let field = |length: usize| 1 + encoded_len_varint(length as u64) + length;
     let metadata = field(kind.len());
     let body = field(length);
     let total = field(metadata) + field(body);
-    let mut out = Vec::with_capacity(5 + total - length + extra_capacity);
+    let mut out = Vec::with_capacity(PREFIX_LEN + total - length + extra_capacity);
     out.push(0);
     // The prefix cannot express more, and no list that fits into memory is that long.
     out.extend_from_slice(&u32::try_from(total).unwrap_or(u32::MAX).to_be_bytes());

@@ -5,8 +5,8 @@
 use super::GrpcServer;
 use super::connection::{Connection, ConnectionSource, ServerRequest};
 use super::counters::increment;
+use super::encoded::EncodedMessage;
 use super::payload::encode_server_request;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_api::members::{GrpcConnection, GrpcConnectionInfo, GrpcConnectionLabels};
 use muster_core::Millis;
@@ -56,11 +56,11 @@ impl ServerRequest for ResetRequest {
         false
     }
 
-    fn encode(&self, id: u64, connection: &Connection) -> (Bytes, Bytes) {
+    fn encode(&self, id: u64, connection: &Connection) -> EncodedMessage {
         let (server_ip, server_port) =
             self.target.as_ref().map(|target| (&*target.ip, &*target.port)).unzip();
         let body = ResetBody { server_ip, server_port, connection_id: &connection.id };
-        (encode_server_request("ConnectResetRequest", "internal", id, &body), Bytes::new())
+        encode_server_request("ConnectResetRequest", "internal", id, &body).into()
     }
 
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {

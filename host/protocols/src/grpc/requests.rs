@@ -3,10 +3,10 @@
 
 use super::GrpcServer;
 use super::connection::{Connection, ConnectionSource};
+use super::encoded::EncodedMessage;
 use super::error::HandlerError;
 use super::messages::{EmptyBody, GrpcFailure, SuccessBody, codes};
 use super::payload::Payload;
-use super::response::UnaryResponse;
 use super::table::{GrpcResult, GrpcRoute, GrpcRouteTable, OutcomeClass};
 use crate::access::{AccessDenied, Authenticator, Credentials, authorize_request};
 use crate::rate_limit;
@@ -70,7 +70,7 @@ pub(super) async fn handle_unary(
     server: &GrpcServer,
     connection: &Arc<Connection>,
     request: &Payload,
-) -> (UnaryResponse, i32) {
+) -> (EncodedMessage, i32) {
     let started = Instant::now();
     let Some(dispatcher) = server.dispatcher.get() else {
         return (starting().payload("ErrorResponse").into(), codes::STARTING);
@@ -84,7 +84,7 @@ pub(super) async fn handle_unary(
     let failed = |failure: GrpcFailure, response_type: &str| {
         log_failure(connection, route, &failure);
         (
-            UnaryResponse::from(failure.payload(response_type)),
+            EncodedMessage::from(failure.payload(response_type)),
             OutcomeClass::from_failure(&failure),
             failure.error_code,
         )

@@ -4,10 +4,11 @@ use super::GrpcServer;
 use super::connection::{
     ClientInfo, Connection, ConnectionSource, MAX_LABELS, OutgoingMessage, QueuedMessage, truncate_label,
 };
+use super::encoded::EncodedMessage;
 use super::framing::{self, MessageReader};
 use super::messages::{Ack, ConnectionSetup};
 use super::metered::MeteredBody;
-use super::payload::{MAX_FRAME_BYTES, Payload};
+use super::payload::Payload;
 use crate::budget::BufferReservation;
 use crate::http::parse_address;
 use bytes::Bytes;
@@ -29,7 +30,7 @@ pub(super) struct StreamWriter {
     stream: SendStream<Bytes>,
     /// The one message waiting for flow-control capacity. All others stay in the outbox, where newer ones can
     /// replace them.
-    next: Option<(Bytes, Bytes)>,
+    next: Option<EncodedMessage>,
 }
 
 impl StreamWriter {
@@ -60,20 +61,11 @@ impl StreamWriter {
                     return Poll::Ready(Ok(()));
                 }
             }
-            let pieces = self.next.take().into_iter().flat_map(join_if_one_frame);
-            for piece in pieces.filter(|piece| !piece.is_empty()) {
+            for piece in self.next.take().into_iter().flat_map(EncodedMessage::into_chunks) {
                 self.stream.send_data(piece, false)?;
             }
         }
     }
-}
-
-/// Joins the parts of a message that fits into a frame. Those of a larger one stay shared between recipients.
-fn join_if_one_frame((head, shared): (Bytes, Bytes)) -> [Bytes; 2] {
-    if shared.is_empty() || head.len() + shared.len() > MAX_FRAME_BYTES {
-        return [head, shared];
-    }
-    [[head, shared].concat().into(), Bytes::new()]
 }
 
 impl GrpcServer {
@@ -225,10 +217,10 @@ impl GrpcServer {
     }
 }
 
-/// Encodes a message in two parts.
-pub(super) fn encode_outgoing(connection: &Connection, outgoing: OutgoingMessage) -> (Bytes, Bytes) {
+/// Encodes a message of the stream.
+pub(super) fn encode_outgoing(connection: &Connection, outgoing: OutgoingMessage) -> EncodedMessage {
     match outgoing {
-        OutgoingMessage::Plain(payload) => (payload.framed(), Bytes::new()),
+        OutgoingMessage::Plain(payload) => payload.into(),
         OutgoingMessage::Request(id, request) => request.encode(id, connection),
     }
 }

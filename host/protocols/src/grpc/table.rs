@@ -3,10 +3,10 @@
 
 use super::connection::Connection;
 use super::counters::{GrpcRequestStats, OUTCOMES};
+use super::encoded::EncodedMessage;
 use super::error::HandlerError;
 use super::messages::{GrpcFailure, SuccessBody, codes};
 use super::payload::Payload;
-use super::response::UnaryResponse;
 use crate::access::AccessDenied;
 use crate::incident::incident;
 use crate::json_splice::splice;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Result of a handler.
-pub type GrpcResult = Result<UnaryResponse, HandlerError>;
+pub type GrpcResult = Result<EncodedMessage, HandlerError>;
 /// Future returned by a handler.
 pub type GrpcFuture<'a> = BoxFuture<'a, GrpcResult>;
 
@@ -59,7 +59,7 @@ impl<S> GrpcContext<'_, S> {
     }
 
     /// Builds a successful response with the fields of `rest`.
-    pub fn reply(&self, rest: impl Serialize) -> UnaryResponse {
+    pub fn reply(&self, rest: impl Serialize) -> EncodedMessage {
         Payload::json(self.response_type, &SuccessBody::new(rest)).into()
     }
 
@@ -75,8 +75,8 @@ impl<S> GrpcContext<'_, S> {
     }
 
     /// Builds a response from pre-encoded parts. A large `shared` part is not copied.
-    pub fn reply_encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> UnaryResponse {
-        UnaryResponse::from_parts(self.response_type, head, shared, tail)
+    pub fn reply_encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> EncodedMessage {
+        EncodedMessage::from_parts(self.response_type, head, shared, tail)
     }
 }
 

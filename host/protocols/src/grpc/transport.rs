@@ -9,7 +9,7 @@ use super::framing::{self, MessageReader};
 use super::messages::codes;
 use super::metered::MeteredBody;
 use super::stream::StreamWriter;
-use super::{GrpcServer, proxy, requests};
+use super::{GrpcServer, compression, proxy, requests};
 use crate::budget::BufferReservation;
 use crate::request_id;
 use bytes::Bytes;
@@ -216,7 +216,10 @@ impl<'a> GrpcTransport<'a> {
                         self.server.options.proxies.check(self.connection.remote.ip().to_canonical()).is_ok()
                             && !proxy::is_direct(request.uri().authority(), self.local);
                     self.connection.is_from_proxy.store(is_from_proxy, Ordering::Relaxed);
-                    self.writer = framing::send_headers(&mut respond).ok().map(StreamWriter::new);
+                    let uses_gzip =
+                        self.server.options.push_compression && compression::accepts_gzip(request.headers());
+                    self.connection.uses_gzip.store(uses_gzip, Ordering::Relaxed);
+                    self.writer = framing::send_headers(&mut respond, uses_gzip).ok().map(StreamWriter::new);
                     return self.read(reader(request), reservation);
                 }
                 Status::already_exists("this connection already has a stream")

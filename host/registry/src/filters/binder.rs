@@ -99,6 +99,8 @@ impl FilterBinder {
         let changed = self.filters.set_cluster_bindings(bindings);
         let labels_changed = self.filters.set_cluster_labels(&self.desired.labels());
         drop(guard);
+        let filters = self.filters.clone();
+        self.naming.step_eventually(move |naming, _| naming.set_filtered_services(filters.scopes())).await;
         if labels_changed || !changed.is_empty() {
             let filters = self.filters.clone();
             self.push(move |service| {
@@ -150,8 +152,7 @@ impl FilterBinder {
     }
 
     async fn push(&self, predicate: impl Fn(&ServiceKey) -> bool + Send + 'static) {
-        // Fails only during shutdown.
-        let _ = self.naming.step(move |naming, now| naming.repush(now, predicate)).await;
+        self.naming.step_eventually(move |naming, now| naming.repush(now, predicate)).await;
     }
 
     /// Validates a requested binding against this member's state.

@@ -113,6 +113,10 @@ impl PushFilters {
         self.0.bindings.load().iter().map(to_settings).collect()
     }
 
+    pub(super) fn scopes(&self) -> Vec<Scope> {
+        self.0.bindings.load().iter().map(|binding| binding.scope.clone()).collect()
+    }
+
     /// Returns whether a filter is bound to `service`.
     pub fn applies_to(&self, service: &ServiceKey) -> bool {
         self.0.bindings.load().iter().any(|binding| binding.scope.covers_service(service))

@@ -10,8 +10,8 @@ mod watch;
 
 use crate::http::ParamLimits;
 use crate::lists::ListBuilder;
-use crate::naming::{NamingError, NamingHandle};
-use crate::udp::PushQueue;
+use crate::naming::NamingHandle;
+use crate::push_queue::PushQueue;
 use crate::wire::{KeySet, ServiceInfoHead};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
@@ -20,22 +20,18 @@ use fuzzy::FuzzyWatches;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::ResourceKind;
-use muster_core::naming::Naming;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
 use muster_protocols::grpc_handler;
 use parking_lot::{Mutex, MutexGuard};
+use std::collections::HashSet;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use watch::WatchNotification;
 
-/// Maximum number of subscribers queued for a push.
-const MAX_QUEUED_SUBSCRIBERS: usize = 1 << 20;
-/// Delay before a step is retried when the naming executor is overloaded.
-const OVERLOAD_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The module label of naming connections.
 const NAMING: &str = "naming";
 
@@ -70,7 +66,9 @@ pub struct GrpcNaming {
     clock: Clock,
     options: GrpcNamingOptions,
     server: Arc<GrpcServer>,
-    push_queue: PushQueue,
+    push_queue: Arc<PushQueue>,
+    /// The subscriptions that missed a push for lack of a login or a permission.
+    denied: Mutex<HashSet<(ArcStr, ServiceKey)>>,
     watches: Mutex<FuzzyWatches>,
     watches_changed: Notify,
 }
@@ -95,7 +93,8 @@ impl GrpcNaming {
             clock,
             options,
             server,
-            push_queue: PushQueue::new(MAX_QUEUED_SUBSCRIBERS),
+            push_queue: Arc::default(),
+            denied: Mutex::default(),
             watches: Mutex::new(FuzzyWatches::with_hold(held_until)),
             watches_changed: Notify::new(),
         })
@@ -117,10 +116,17 @@ impl GrpcNaming {
         routes.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", grpc_handler!(watch::watch));
     }
 
+    /// Returns the pushes that have yet to reach their connections.
+    pub fn push_queue(&self) -> Arc<PushQueue> {
+        self.push_queue.clone()
+    }
+
     /// Spawns the push tasks.
     pub fn start(self: &Arc<Self>, tasks: &Tasks) {
         let grpc_naming = self.clone();
         tasks.spawn("grpc-push", |stop| grpc_naming.run_pushes(stop));
+        let grpc_naming = self.clone();
+        tasks.spawn("grpc-denied", |stop| grpc_naming.retry_denied(stop));
         let grpc_naming = self.clone();
         tasks.spawn("grpc-fuzzy", |stop| grpc_naming.sync_watches(stop));
     }
@@ -167,22 +173,24 @@ impl GrpcNaming {
     }
 
     /// Writes the head of a ServiceInfo, with the bare service name that gRPC clients expect (N022).
+    /// Returns the position of its time.
     fn write_head(
         &self,
         service: &ServiceKey,
         clusters: &str,
         protected: bool,
         keys: KeySet,
+        last_ref_time: Millis,
         out: &mut Vec<u8>,
-    ) {
+    ) -> Range<usize> {
         let head = ServiceInfoHead {
             service,
             clusters,
             cache_millis: self.switches.load().default_push_cache_millis,
-            last_ref_time: self.clock.list_time(),
+            last_ref_time,
             protected,
         };
-        head.write_bare(keys, out);
+        head.write_bare(keys, out)
     }
 
     fn watches(&self) -> MutexGuard<'_, FuzzyWatches> {
@@ -190,26 +198,9 @@ impl GrpcNaming {
     }
 
     async fn remove_client(&self, connection: &Connection) {
-        let is_moving = connection.is_moving();
-        loop {
-            let client = client(connection);
-            match self
-                .naming
-                .step(move |naming, now| Naming::end_connection(naming, now, &client, is_moving))
-                .await
-            {
-                Ok(()) => return,
-                Err(NamingError::Stopped) => {
-                    tracing::debug!(
-                        connection = &*connection.id,
-                        "client not removed: the node is shutting down"
-                    );
-                    return;
-                }
-                // Keep retrying: nothing else removes a connection's instances.
-                Err(NamingError::Overloaded) => tokio::time::sleep(OVERLOAD_RETRY_DELAY).await,
-            }
-        }
+        let (client, is_moving) = (client(connection), connection.is_moving());
+        // Nothing else removes a connection's instances.
+        self.naming.step_eventually(move |naming, now| naming.end_connection(now, &client, is_moving)).await;
     }
 }
 

@@ -1,13 +1,13 @@
 //! Pushes to gRPC connections.
 //!
-//! A list is encoded once for all subscribers that get the same one, and queued in one slot per connection
-//! and service.
+//! A list is encoded and compressed once for all subscribers that get the same one, and queued in one slot per
+//! connection and service.
 
 use super::{GrpcNaming, client};
 use crate::encoded::InstanceIndices;
-use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
+use crate::filters::SubscriberInfo;
 use crate::naming::Pusher;
-use crate::udp::PushBatch;
+use crate::push_queue::PushBatch;
 use crate::wire::{KeySet, push_key};
 use arcstr::ArcStr;
 use bytes::Bytes;
@@ -15,17 +15,39 @@ use futures_util::future::BoxFuture;
 use muster_base::tasks::TaskResult;
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::{ClientId, Millis, ServiceKey};
-use muster_protocols::grpc::{Connection, ServerRequest, encode_prefix};
+use muster_protocols::grpc::{CompressedTail, Connection, EncodedMessage, ServerRequest};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// An encoded list, shared by its recipients.
+const PUSH: &str = "NotifySubscriberRequest";
+/// Size of the largest list that is not compressed. It takes three packets.
+const MAX_PLAIN_BYTES: usize = 4 << 10;
+/// Interval at which the permissions of subscribers that missed a push are checked again.
+const DENIED_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Subscribers with equal variants get the same bytes.
+#[derive(PartialEq, Eq, Hash)]
+struct ListVariant {
+    clusters: ArcStr,
+    indices: InstanceIndices,
+    keys: KeySet,
+    uses_gzip: bool,
+}
+
+/// An encoded list, shared by its recipients. Each has its own request id and `lastRefTime`.
 struct EncodedPush {
     grpc_naming: Arc<GrpcNaming>,
     service: ServiceKey,
-    /// The message from the ServiceInfo to the end.
-    tail: Bytes,
+    /// The ServiceInfo up to the value of `lastRefTime`.
+    before_time: Vec<u8>,
+    after_time: PushTail,
+}
+
+enum PushTail {
+    Plain(Bytes),
+    Compressed(CompressedTail),
 }
 
 impl std::fmt::Debug for EncodedPush {
@@ -35,12 +57,14 @@ impl std::fmt::Debug for EncodedPush {
 }
 
 impl ServerRequest for EncodedPush {
-    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        let prefix = format!(r#"{{"headers":{{}},"requestId":"{id}","module":"naming","serviceInfo":"#);
-        let length = prefix.len() + self.tail.len();
-        let mut message = encode_prefix("NotifySubscriberRequest", length, prefix.len());
-        message.extend_from_slice(prefix.as_bytes());
-        (message.into(), self.tail.clone())
+    fn encode(&self, id: u64, connection: &Connection) -> EncodedMessage {
+        let time = connection.list_times().for_push(self.grpc_naming.clock.list_time(), &self.service);
+        let start = format!(r#"{{"headers":{{}},"requestId":"{id}","module":"naming","serviceInfo":"#);
+        let head = [start.as_bytes(), &self.before_time, time.0.to_string().as_bytes()].concat();
+        match &self.after_time {
+            PushTail::Plain(tail) => EncodedMessage::from_parts(PUSH, &head, tail.clone(), Bytes::new()),
+            PushTail::Compressed(tail) => EncodedMessage::compressed(PUSH, &head, tail),
+        }
     }
 
     fn on_ack(&self, _: &Arc<Connection>, after: Millis) {
@@ -51,13 +75,7 @@ impl ServerRequest for EncodedPush {
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.grpc_naming.server.push_metrics().failed();
-            let client = client(connection);
-            let service = self.service.clone();
-            let retry =
-                self.grpc_naming.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
-            if retry.await.is_err() {
-                tracing::warn!(connection = &*connection.id, "push not retried: the node is shutting down");
-            }
+            self.grpc_naming.retry_push(client(connection), self.service.clone()).await;
         })
     }
 }
@@ -65,11 +83,7 @@ impl ServerRequest for EncodedPush {
 impl Pusher for GrpcNaming {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>) {
         let connections = to.into_iter().filter(|to| matches!(to.client, ClientId::Connection(_)));
-        let dropped = self.push_queue.put(since, snapshot, connections);
-        if dropped > 0 {
-            self.server.push_metrics().dropped(dropped);
-            tracing::warn!(dropped, "push queue is full; some subscribers were not notified");
-        }
+        self.push_queue.put(since, snapshot, connections);
     }
 
     fn existence_changed(&self, service: &ServiceKey, exists: bool) {
@@ -88,50 +102,72 @@ impl GrpcNaming {
         Ok(())
     }
 
-    async fn fan_out(self: &Arc<Self>, PushBatch { since, snapshot, to }: PushBatch) {
-        let snapshot = self.lists.newest(snapshot);
-        let slot = push_key(&snapshot.key);
-        let mut lists: HashMap<(ArcStr, InstanceIndices, KeySet), Arc<dyn ServerRequest>> = HashMap::new();
-        let connected = |to: &Arc<Subscription>| match &to.client {
-            ClientId::Connection(id) => {
-                let connection = self.server.connection(id)?;
-                connection.may_read(&snapshot.key).then(|| (to.clusters.clone(), connection))
+    /// Pushes the lists that subscribers missed, once they may read them again.
+    pub(super) async fn retry_denied(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
+        while stop.run_until_cancelled(tokio::time::sleep(DENIED_RETRY_INTERVAL)).await.is_some() {
+            let denied = std::mem::take(&mut *self.denied.lock());
+            for (id, service) in denied {
+                if self.connection_for(&id, &service).is_some() {
+                    self.retry_push(ClientId::Connection(id), service).await;
+                }
+                tokio::task::coop::consume_budget().await;
             }
+        }
+        Ok(())
+    }
+
+    async fn retry_push(&self, client: ClientId, service: ServiceKey) {
+        self.naming.step_eventually(move |naming, now| naming.push_failed(now, &client, &service)).await;
+    }
+
+    /// Returns a subscriber's connection if it is open and may read the service. Remembers one that may not.
+    fn connection_for(&self, id: &ArcStr, service: &ServiceKey) -> Option<Arc<Connection>> {
+        let connection = self.server.connection(id)?;
+        if connection.may_read(service) {
+            return Some(connection);
+        }
+        self.denied.lock().insert((id.clone(), service.clone()));
+        None
+    }
+
+    async fn fan_out(self: &Arc<Self>, batch: Arc<PushBatch>) {
+        let snapshot = self.lists.newest(batch.snapshot.clone());
+        let slot = push_key(&snapshot.key);
+        let mut lists: HashMap<ListVariant, Arc<EncodedPush>> = HashMap::new();
+        let connected = |to: &Arc<Subscription>| match &to.client {
+            ClientId::Connection(id) => Some((to.clusters.clone(), self.connection_for(id, &to.service)?)),
             ClientId::Address { .. } => None,
         };
-        for chunk in to.chunks(FILTER_BATCH_SIZE) {
-            let chunk: Vec<_> = chunk.iter().filter_map(connected).collect();
-            let subscribers: Vec<_> = chunk
+        let mut turns = batch.turns();
+        while let Some(turn) = turns.next().await {
+            let turn: Vec<_> = turn.into_iter().filter_map(connected).collect();
+            let subscribers: Vec<_> = turn
                 .iter()
                 .map(|(clusters, connection)| (&**clusters, SubscriberInfo::from_connection(connection)))
                 .collect();
             let selections = self.lists.select_for(&snapshot, &subscribers).await;
-            for ((clusters, connection), selections) in chunk.iter().zip(selections) {
-                let key = (clusters.clone(), selections, self.keys_for(connection));
-                let list = match lists.get(&key) {
-                    Some(list) => list.clone(),
-                    None => {
-                        let list = self.encode_push(&snapshot, &key.0, &key.1, key.2);
-                        lists.entry(key).or_insert(list).clone()
-                    }
-                };
-                connection.push(self.clock.now(), slot.clone(), list, since);
+            for ((clusters, connection), indices) in turn.into_iter().zip(selections) {
+                let (keys, uses_gzip) = (self.keys_for(&connection), connection.uses_gzip());
+                let list = lists.entry(ListVariant { clusters, indices, keys, uses_gzip });
+                let list = list.or_insert_with_key(|variant| self.encode_push(&snapshot, variant));
+                connection.push(self.clock.now(), slot.clone(), list.clone(), batch.since);
             }
         }
     }
 
-    fn encode_push(
-        self: &Arc<Self>,
-        snapshot: &ServiceSnapshot,
-        clusters: &str,
-        indices: &InstanceIndices,
-        keys: KeySet,
-    ) -> Arc<dyn ServerRequest> {
-        let (hosts, protected) = self.lists_with(keys).encode(snapshot, clusters, indices);
-        let mut tail = Vec::with_capacity(hosts.len() + 320);
-        self.write_head(&snapshot.key, clusters, protected, keys, &mut tail);
-        tail.extend_from_slice(&hosts);
-        tail.push(b'}');
-        Arc::new(EncodedPush { grpc_naming: self.clone(), service: snapshot.key.clone(), tail: tail.into() })
+    fn encode_push(self: &Arc<Self>, snapshot: &ServiceSnapshot, variant: &ListVariant) -> Arc<EncodedPush> {
+        let ListVariant { clusters, indices, keys, uses_gzip } = variant;
+        let (hosts, protected) = self.lists_with(*keys).encode(snapshot, clusters, indices);
+        let mut head = Vec::with_capacity(320);
+        let time = self.write_head(&snapshot.key, clusters, protected, *keys, Millis(0), &mut head);
+        let tail = [&head[time.end..], &hosts, b"}"].concat();
+        head.truncate(time.start);
+        let after_time = if *uses_gzip && hosts.len() > MAX_PLAIN_BYTES {
+            PushTail::Compressed(CompressedTail::new(&tail))
+        } else {
+            PushTail::Plain(tail.into())
+        };
+        let (grpc_naming, service) = (self.clone(), snapshot.key.clone());
+        Arc::new(EncodedPush { grpc_naming, service, before_time: head, after_time })
     }
 }

@@ -240,12 +240,13 @@ async fn service_info(
     let connection = call.connection;
     grpc_naming.lists.ensure_current(key)?;
     let keys = grpc_naming.keys_for(connection);
+    let time = connection.list_times().for_response(grpc_naming.clock.list_time(), key);
     let (hosts, protected) = grpc_naming
         .lists_with(keys)
         .hosts(key, clusters, healthy_only, &SubscriberInfo::from_connection(connection))
         .await;
     let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
-    grpc_naming.write_head(key, clusters, protected, keys, &mut json);
+    grpc_naming.write_head(key, clusters, protected, keys, time, &mut json);
     Ok(call.reply_encoded(&json, hosts, r#","success":true}"#.into()))
 }

@@ -2,14 +2,14 @@
 
 use super::GrpcNaming;
 use super::fuzzy::{WatchMessage, WatchStatus};
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::fuzzy::{WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
-    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes, encode_server_request,
+    Connection, EmptyBody, EncodedMessage, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes,
+    encode_server_request,
 };
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ impl std::fmt::Debug for WatchNotification {
 }
 
 impl ServerRequest for WatchNotification {
-    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        (encode_server_request(self.message.kind(), "naming", id, &*self.message), Bytes::new())
+    fn encode(&self, id: u64, _: &Connection) -> EncodedMessage {
+        encode_server_request(self.message.kind(), "naming", id, &*self.message).into()
     }
 
     fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {

@@ -25,6 +25,7 @@ use crate::filters::FilterBinder;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingHandle, PublishedServices};
 use crate::probe::TestProber;
+use crate::push_queue::PushQueue;
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
@@ -58,6 +59,8 @@ pub struct NamingApi {
     pub lists: ListBuilder,
     /// UDP push statistics.
     pub pushes: UdpPush,
+    /// The pushes that have yet to reach their gRPC connections.
+    pub grpc_pushes: Arc<PushQueue>,
     /// Validates checker settings.
     pub plugins: PluginHost,
     /// Grants of plugins.

@@ -223,6 +223,19 @@ impl NamingHandle {
         response.await.map_err(|_| NamingError::Stopped)
     }
 
+    /// Runs `work` that must not be lost, however long the state is overloaded. Returns without running it
+    /// only if the node is shutting down.
+    pub async fn step_eventually(&self, work: impl FnOnce(&mut Naming, Millis) + Send + 'static) {
+        let mut call = InlineCall { work: Some(work), result: None };
+        if self.requests.try_run(&mut call) {
+            return;
+        }
+        let (reply, response) = oneshot::channel();
+        if self.requests.queue.send(Box::new(QueuedCall { call, reply })).await.is_ok() {
+            let _ = response.await;
+        }
+    }
+
     /// Waits for a round trip through the loop's queue, which shows that the loop is not stuck.
     ///
     /// # Errors

@@ -6,13 +6,13 @@
 mod ack;
 mod packet;
 mod pending;
-mod queue;
 
 use crate::encoded::EncodedHosts;
 use crate::encoded::InstanceIndices;
-use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
+use crate::filters::SubscriberInfo;
 use crate::lists::ListBuilder;
 use crate::naming::Pusher;
+use crate::push_queue::{PushBatch, PushQueue};
 use ack::Ack;
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
@@ -25,7 +25,6 @@ use muster_protocols::access::Authenticator;
 use packet::Packet;
 use parking_lot::Mutex;
 use pending::{PendingPackets, TimeoutAction};
-pub(crate) use queue::{PushBatch, PushQueue};
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -40,9 +39,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Fits the largest datagram; acknowledgements of `dump` packets carry data.
 const RECEIVE_BUFFER_BYTES: usize = 65_536;
-
-/// Maximum number of queued subscribers over all services. Further pushes are dropped.
-const MAX_QUEUED_SUBSCRIBERS: usize = 65_536;
 
 /// Options of [`UdpPush`].
 #[derive(Clone)]
@@ -68,7 +64,7 @@ pub struct PushCounters {
     pub total: u64,
     /// Acknowledged.
     pub succeeded: u64,
-    /// Never acknowledged, not sent, or dropped because a queue was full.
+    /// Never acknowledged, not sent, or evicted from the unacknowledged ones.
     pub failed: u64,
     /// Replaced by a newer state before they were acknowledged.
     pub replaced: u64,
@@ -103,8 +99,7 @@ struct UdpPushInner {
 
 impl Pusher for UdpPush {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>) {
-        let dropped = self.0.queue.put(since, snapshot, to.into_iter().filter(|to| to.port > 0));
-        self.0.counts.failed.fetch_add(dropped, Ordering::Relaxed);
+        self.0.queue.put(since, snapshot, to.into_iter().filter(|to| to.port > 0));
     }
 }
 
@@ -121,7 +116,7 @@ impl UdpPush {
         Ok(Self(Arc::new(UdpPushInner {
             socket,
             options,
-            queue: PushQueue::new(MAX_QUEUED_SUBSCRIBERS),
+            queue: PushQueue::default(),
             pending,
             resend: Notify::new(),
             keys,
@@ -167,14 +162,15 @@ impl UdpPushInner {
     }
 
     /// Encodes once for all subscribers that get the same list.
-    async fn push_service(&self, PushBatch { snapshot, mut to, .. }: PushBatch) {
-        to.retain(|to| self.may_receive(to));
+    async fn push_service(&self, batch: Arc<PushBatch>) {
         let lists = &self.options.lists;
-        let snapshot = lists.newest(snapshot);
+        let snapshot = lists.newest(batch.snapshot.clone());
         let mut packets: HashMap<(ArcStr, InstanceIndices), Arc<Packet>> = HashMap::new();
-        for chunk in to.chunks(FILTER_BATCH_SIZE) {
+        let mut turns = batch.turns();
+        while let Some(mut chunk) = turns.next().await {
+            chunk.retain(|to| self.may_receive(to));
             let subscribers = chunk.iter().map(|to| {
-                let Subscription { ip, app, agent, clusters, .. } = &**to;
+                let Subscription { ip, app, agent, clusters, .. } = &***to;
                 (&**clusters, SubscriberInfo { ip, app, agent, labels: None })
             });
             let subscribers: Vec<_> = subscribers.collect();
@@ -309,4 +305,4 @@ fn lock<T>(mutex: &Mutex<T>) -> parking_lot::MutexGuard<'_, T> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

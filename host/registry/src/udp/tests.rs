@@ -5,7 +5,7 @@ use muster_core::{ClientId, Instance, Millis};
 use serde_json::Value;
 use std::net::Ipv4Addr;
 
-pub(super) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
+pub(crate) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
     Arc::new(ServiceSnapshot {
         key: ServiceKey::new("", "", name),
         ephemeral: true,
@@ -16,7 +16,7 @@ pub(super) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
     })
 }
 
-pub(super) fn subscription(name: &str, port: u16) -> Arc<Subscription> {
+pub(crate) fn subscription(name: &str, port: u16) -> Arc<Subscription> {
     Arc::new(Subscription {
         client: ClientId::address("127.0.0.1", port, true),
         login: None,

@@ -301,6 +301,7 @@ fn naming_api(
         naming: naming.clone(),
         lists: lists.clone(),
         pushes: push.clone(),
+        grpc_pushes: parts.grpc_naming.push_queue(),
         plugins: plugins.clone(),
         grants: grants.clone(),
         members: roster.clone(),

@@ -217,6 +217,7 @@ pub(super) fn grpc_options(settings: &Settings) -> grpc::GrpcOptions {
         max_buffered_bytes: settings.grpc.max_buffered.len(),
         abilities: ABILITIES,
         proxies: settings.http.proxies.clone(),
+        push_compression: settings.naming.push_compression,
     }
 }
 

@@ -13,9 +13,10 @@ use super::proxy::RelayedConnection;
 use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
+use muster_core::naming::ListTimes;
 use muster_core::text::truncate_chars;
 use outbox::Outbox;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use session::ConnectionSession;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -91,6 +92,9 @@ pub struct Connection {
     pub tls: AtomicBool,
     /// Whether a trusted proxy opened it for another program.
     pub(super) is_from_proxy: AtomicBool,
+    /// Whether messages on its stream may be compressed.
+    pub(super) uses_gzip: AtomicBool,
+    list_times: Mutex<ListTimes>,
     /// The address that a client behind a trusted proxy states.
     stated_ip: OnceLock<ArcStr>,
     relayed: Mutex<Option<RelayedConnection>>,
@@ -123,6 +127,8 @@ impl Connection {
             since: now,
             tls: AtomicBool::new(false),
             is_from_proxy: AtomicBool::new(false),
+            uses_gzip: AtomicBool::new(false),
+            list_times: Mutex::default(),
             stated_ip: OnceLock::new(),
             relayed: Mutex::new(None),
             is_cut: AtomicBool::new(false),
@@ -203,6 +209,16 @@ impl Connection {
     /// Returns whether a stream is open, on which a setup may be in flight.
     pub(super) fn has_stream(&self) -> bool {
         self.streaming.load(Ordering::Acquire)
+    }
+
+    /// Returns whether messages on its stream may be compressed.
+    pub fn uses_gzip(&self) -> bool {
+        self.uses_gzip.load(Ordering::Relaxed)
+    }
+
+    /// Locks the times of the instance lists that it has been sent.
+    pub fn list_times(&self) -> MutexGuard<'_, ListTimes> {
+        self.list_times.lock()
     }
 
     /// Records a failed push and returns the number of consecutive failures.

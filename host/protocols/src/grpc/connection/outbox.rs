@@ -1,9 +1,9 @@
 //! A connection's pending and unacknowledged messages.
 
 use super::Connection;
+use crate::grpc::encoded::EncodedMessage;
 use crate::grpc::payload::Payload;
 use arcstr::ArcStr;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -20,8 +20,8 @@ pub type PushKey = ArcStr;
 
 /// A server-initiated request that the client must acknowledge. Shared by all its recipients.
 pub trait ServerRequest: Debug + Send + Sync {
-    /// Encodes the request with the given `id` in two parts. The second is identical for all recipients.
-    fn encode(&self, id: u64, connection: &Connection) -> (Bytes, Bytes);
+    /// Encodes the request with the given `id`, just before it is sent.
+    fn encode(&self, id: u64, connection: &Connection) -> EncodedMessage;
 
     /// Returns whether it is withheld once the client's login has ended. Only connection management is not.
     fn needs_login(&self) -> bool {

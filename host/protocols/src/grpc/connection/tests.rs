@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 struct RevisionPush(u64);
 
 impl ServerRequest for RevisionPush {
-    fn encode(&self, _: u64, _: &Connection) -> (Bytes, Bytes) {
-        (self.0.to_string().into(), Bytes::new())
+    fn encode(&self, _: u64, _: &Connection) -> crate::grpc::EncodedMessage {
+        Bytes::from(self.0.to_string()).into()
     }
 
     fn on_failure<'a>(self: Arc<Self>, _: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
@@ -29,7 +29,7 @@ fn push(connection: &Connection, name: &str, revision: u64) {
 fn next(connection: &Connection) -> Option<(u64, u64)> {
     match connection.next(|| Millis(0), Waker::noop()) {
         Some(Some(OutgoingMessage::Request(id, request))) => {
-            let (text, _) = request.encode(id, connection);
+            let text = request.encode(id, connection).into_chunks().next()?;
             Some((id, std::str::from_utf8(&text).unwrap().parse().unwrap()))
         }
         _ => None,

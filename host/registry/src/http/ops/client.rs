@@ -144,8 +144,8 @@ pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, Ap
 pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let filter = AddressFilter::read(call)?;
     let query = SubscriberQuery { service: forms::service(call)?, ip: None };
-    let found = subscribers::local(call.app, &query).await?;
-    Ok(found.into_iter().filter(|entry| filter.matches(&entry.ip, entry.port)).collect())
+    let found = subscribers::local(call.app, &query).await?.into_iter().map(|(entry, _)| entry);
+    Ok(found.filter(|entry| filter.matches(&entry.ip, entry.port)).collect())
 }
 
 /// An optional address and port to filter by.

@@ -75,11 +75,7 @@ pub(crate) async fn find(
     let peers = &call.app.peers;
     let local_subscriptions = local(call.app, query).await?.into_iter();
     let mut found: Vec<_> = local_subscriptions
-        .map(|subscription| Subscriber {
-            member: peers.own_id(),
-            push: push_state::of(call.app, &subscription),
-            subscription,
-        })
+        .map(|(subscription, push)| Subscriber { member: peers.own_id(), push, subscription })
         .collect();
     if !forms::aggregation(call)? {
         return Ok(Aggregated::complete(found));
@@ -108,21 +104,16 @@ pub(crate) async fn respond(
     query: SubscriberQuery,
 ) -> Option<BoundedList<SubscriberRecord>> {
     let found = local(&app, &query).await.ok()?;
-    Some(
-        found
-            .iter()
-            .map(|subscription| SubscriberRecord::new(subscription, push_state::of(&app, subscription)))
-            .collect(),
-    )
+    Some(found.iter().map(|(subscription, push)| SubscriberRecord::new(subscription, *push)).collect())
 }
 
 /// Returns the matching subscribers that this node serves.
 pub(crate) async fn local(
     app: &NamingApi,
     query: &SubscriberQuery,
-) -> Result<Vec<Arc<Subscription>>, ApiError> {
-    let service = query.service.clone();
-    let mut found = app.naming.step(move |naming, _| naming.subscribers(&service)).await?;
-    found.retain(|subscription| query.ip.as_deref().is_none_or(|ip| ip == &*subscription.ip));
-    Ok(found)
+) -> Result<Vec<(Arc<Subscription>, Option<PushState>)>, ApiError> {
+    let (service, ip) = (query.service.clone(), query.ip.clone());
+    let matches = move |one: &Arc<Subscription>| ip.as_deref().is_none_or(|ip| ip == &*one.ip);
+    Ok(push_state::of(app, move |naming| naming.subscribers(&service).into_iter().filter(matches).collect())
+        .await?)
 }

@@ -234,7 +234,7 @@ metrics! { CURRENT:
     GRPC_FAILED = Counter "muster_grpc_pushes_failed_total" []
         "Pushes over gRPC that failed or timed out; each is retried";
     GRPC_DROPPED = Counter "muster_grpc_pushes_dropped_total" []
-        "Pushes over gRPC that were dropped because the queue was full";
+        "Always 0: under overload, pushes wait and merge";
     GRPC_LATENCY = Histogram "muster_grpc_push_latency_seconds" []
         "Time from a change to the acknowledgement of its push, including the push delay";
     UDP_PUSHES = Counter "muster_udp_pushes_total" []

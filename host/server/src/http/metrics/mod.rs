@@ -367,7 +367,7 @@ fn write_grpc(scrape: &mut Scrape, grpc: &GrpcCounters) {
     scrape.add_single(&all::GRPC_RESETS, grpc.resets);
     scrape.add_single(&all::GRPC_ACKNOWLEDGED, grpc.acknowledged);
     scrape.add_single(&all::GRPC_FAILED, grpc.failed);
-    scrape.add_single(&all::GRPC_DROPPED, grpc.dropped);
+    scrape.add_single(&all::GRPC_DROPPED, 0_u64);
 }
 
 /// A plugin version that is being called: the active one or a candidate.

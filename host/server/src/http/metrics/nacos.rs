@@ -169,7 +169,7 @@ fn write_pushes(monitor: &mut Samples<'_>, sources: &Sources<'_>, daily: &mut Da
     let grpc = sources.grpc.counters();
     let udp = sources.udp;
     let pushes = sources.grpc.push_metrics();
-    let failed = grpc.failed + grpc.dropped + udp.failed;
+    let failed = grpc.failed + udp.failed;
     for (name, total) in [("failedPush", failed), ("totalPush", grpc.acknowledged + udp.succeeded + failed)] {
         monitor.add(&["naming", name], daily.count(name, total));
     }

@@ -164,13 +164,12 @@ pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<Clien
     let key = id.clone();
     let state = app.naming.step(move |naming, _| {
         let instances = naming.is_responsible_for(&key).then(|| naming.published_by(&key)).flatten();
-        (
-            naming.last_seen(&key),
-            instances.unwrap_or_default(),
-            naming.subscribed_by(&key).unwrap_or_default(),
-        )
+        (naming.last_seen(&key), instances.unwrap_or_default())
     });
-    let (last_seen, instances, subscriptions) = state.await.ok()?;
+    let (last_seen, instances) = state.await.ok()?;
+    let key = id.clone();
+    let subscriptions = push_state::of(app, move |naming| naming.subscribed_by(&key).unwrap_or_default());
+    let subscriptions = subscriptions.await.ok()?;
     let (client, labels) = match (&id, last_seen) {
         (ClientId::Connection(id), _) => {
             let Some(connection) = app.grpc.connection(id) else { return Some(None) };
@@ -193,10 +192,10 @@ pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<Clien
         .collect();
     let subscriptions: BoundedList<_> = subscriptions
         .iter()
-        .map(|entry| SubscriptionRecord {
+        .map(|(entry, push)| SubscriptionRecord {
             service: entry.service.clone(),
             clusters: entry.clusters.clone(),
-            push: push_state::of(app, entry),
+            push: *push,
         })
         .collect();
     let truncated = instances.truncated || subscriptions.truncated;

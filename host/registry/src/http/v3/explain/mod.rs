@@ -203,10 +203,11 @@ async fn subscriber(call: &Call<'_>) -> Result<ListExplanation, ApiError> {
     };
     let ExplainListQuery { service, ip, app, agent, clusters, healthy_only, client: _ } = query;
     let member = member_address(peers, member);
+    let push = known.first().and_then(|first| first.push);
     Ok(ListExplanation {
         service: ServiceName(service),
         selection,
-        subscriber: ExplainedSubscriber { ip, app, agent, subscriptions: known.len(), member },
+        subscriber: ExplainedSubscriber { ip, app, agent, subscriptions: known.len(), member, push },
         query: ExplainedQuery { clusters, healthy_only },
         missing_members: missing_members(missing),
     })
