@@ -351,7 +351,8 @@ codes! {
         Unknown,
     }
 
-    /// `pending`: a push waits for its turn or for its acknowledgement. `failing`: the client has let pushes time out.
+    /// `pending`: a push waits, is withheld or is not acknowledged yet.
+    /// `failing`: the client has let pushes time out.
     pub enum PushDelivery {
         Acknowledged,
         Pending,

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+use muster_core::cluster::NodeId;
 use muster_core::naming::{Effect, Naming, Subscription};
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
@@ -129,17 +130,23 @@ fn costly_service_waits_longer_unless_it_loses_an_instance() {
 
 #[test]
 fn list_that_changed_around_a_subscription_is_pushed_again_after_ten_seconds() {
-    let mut node = TestNode::with_subscribers(&[]);
-    node.subscribe("calm", "");
-    node.assert_pushes(80_000, &[(60_500, "calm")]);
-    node.step(|naming, now| naming.disconnect(now, &client("calm")));
+    for is_member in [false, true] {
+        let mut node = TestNode::with_subscribers(&[]);
+        if is_member {
+            node.naming.join(NodeId(1));
+        }
+        node.subscribe("calm", "");
+        node.assert_pushes(80_000, &[(60_500, "calm")]);
+        node.step(|naming, now| naming.disconnect(now, &client("calm")));
 
-    node.subscribe("before", "");
-    node.run_to(85_000);
-    node.register("c", instance(3, "A"));
-    node.run_to(86_000);
-    node.subscribe("after", "");
-    node.assert_pushes(120_000, &[(86_500, "after"), (90_500, "before"), (96_500, "after")]);
+        node.subscribe("early", "");
+        node.run_to(85_000);
+        node.register("c", instance(3, "A"));
+        node.run_to(86_000);
+        node.subscribe("late", "");
+        let pushes = [(86_500, "late"), (90_500, "early"), (96_500, "late")];
+        node.assert_pushes(120_000, &pushes[..if is_member { 3 } else { 2 }]);
+    }
 }
 
 #[test]
@@ -153,6 +160,9 @@ fn lists_are_pushed_when_pushes_are_switched_on_again() {
     switch(&mut node, false);
     node.register("c", instance(3, "A"));
     node.assert_pushes(70_000, &[]);
+    let subscription = node.naming.subscribers(&service()).remove(0);
+    assert_eq!(node.naming.push_pending_since(&subscription), Some(Millis(60_000)));
     switch(&mut node, true);
     node.assert_pushes(80_000, &[(70_000, "A")]);
+    assert_eq!(node.naming.push_pending_since(&subscription), None);
 }

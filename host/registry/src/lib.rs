@@ -13,7 +13,7 @@ pub mod named_checks;
 pub mod naming;
 pub mod opinions;
 pub mod probe;
-pub mod push_queue;
+mod push_queue;
 pub mod shutdown;
 pub mod udp;
 pub mod wire;

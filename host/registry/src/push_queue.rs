@@ -19,7 +19,7 @@ const MAX_CONCURRENT_SERVICES: usize = 16;
 
 /// A multi-producer push queue with one consumer task.
 #[derive(Default)]
-pub struct PushQueue {
+pub(crate) struct PushQueue {
     state: Mutex<QueueState>,
     work: Notify,
 }

@@ -137,6 +137,13 @@ fn revoking_a_permission_stops_pushes_until_it_is_granted_again() {
     clients[1].wait_push(SHORT_TIMEOUT, &service, &["127.0.0.1:1=true", "127.0.0.1:2=true"]);
     let received = clients[0].received_of("NotifySubscriberRequest");
     assert!(received.iter().all(|push| push.hosts() == ["127.0.0.1:1=true"]), "{received:?}");
+    eventually(SHORT_TIMEOUT, || {
+        let found = admin.data(&format!(
+            "/nacos/v3/admin/muster/services/subscribers?namespaceId=dev&serviceName={service}"
+        ));
+        let states = [0, 1].map(|index| found["subscribers"][index]["push"]["state"].as_str().unwrap());
+        ensure(states.contains(&"pending") && states.contains(&"acknowledged"), || found.to_string())
+    });
     admin.send("POST", "/nacos/v1/auth/permissions?role=role-of-robin&resource=dev:*:*&action=r").json();
     clients[0].wait_push(SHORT_TIMEOUT, &service, &["127.0.0.1:1=true", "127.0.0.1:2=true"]);
 }

@@ -150,8 +150,7 @@ fn n262_n263_n264_unacknowledged_push_is_retried_for_that_client_only() {
     let ids: BTreeSet<_> =
         unresponsive.received_of(PUSH).iter().map(|push| push.json["requestId"].to_string()).collect();
     assert_eq!(ids.len(), unresponsive.received_of(PUSH).len());
-    // The second push of a new subscription comes after 10 s.
-    assert!(responsive.received_of(PUSH).len() == 1 || clock.elapsed() > secs(10.0));
+    assert_eq!(responsive.received_of(PUSH).len(), 1);
     // Other clients still get their pushes.
     set_weight(&provider, &s, &ip, 5);
     eventually(SHORT_TIMEOUT, || {

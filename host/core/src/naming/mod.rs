@@ -211,7 +211,7 @@ impl Naming {
 
     /// Publishes the changes of a service, and schedules their pushes.
     fn refresh(&mut self, now: Millis, service: &ServiceKey) {
-        let old = self.registry.services.get(service).and_then(|entry| entry.snapshot.clone());
+        let old = self.registry.latest_snapshot(service);
         let new = self.publish_snapshot(now, service);
         self.schedule_pushes(now, service, [old.as_deref(), new.as_deref()]);
     }

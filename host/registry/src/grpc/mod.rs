@@ -8,7 +8,6 @@ mod requests;
 mod service_list;
 mod watch;
 
-use crate::http::ParamLimits;
 use crate::lists::ListBuilder;
 use crate::naming::NamingHandle;
 use crate::push_queue::PushQueue;
@@ -20,12 +19,13 @@ use fuzzy::FuzzyWatches;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::ResourceKind;
+use muster_core::naming::ParamLimits;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
 use muster_protocols::grpc_handler;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
@@ -66,9 +66,9 @@ pub struct GrpcNaming {
     clock: Clock,
     options: GrpcNamingOptions,
     server: Arc<GrpcServer>,
-    push_queue: Arc<PushQueue>,
-    /// The subscriptions that missed a push for lack of a login or a permission.
-    denied: Mutex<HashSet<(ArcStr, ServiceKey)>>,
+    push_queue: PushQueue,
+    /// The subscriptions that missed a push for lack of a login or a permission, and since when.
+    denied: Mutex<HashMap<(ArcStr, ServiceKey), Millis>>,
     watches: Mutex<FuzzyWatches>,
     watches_changed: Notify,
 }
@@ -93,7 +93,7 @@ impl GrpcNaming {
             clock,
             options,
             server,
-            push_queue: Arc::default(),
+            push_queue: PushQueue::default(),
             denied: Mutex::default(),
             watches: Mutex::new(FuzzyWatches::with_hold(held_until)),
             watches_changed: Notify::new(),
@@ -114,11 +114,6 @@ impl GrpcNaming {
         routes.read("ServiceQueryRequest", "QueryServiceResponse", grpc_handler!(requests::query));
         routes.read("ServiceListRequest", "ServiceListResponse", grpc_handler!(service_list::list));
         routes.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", grpc_handler!(watch::watch));
-    }
-
-    /// Returns the pushes that have yet to reach their connections.
-    pub fn push_queue(&self) -> Arc<PushQueue> {
-        self.push_queue.clone()
     }
 
     /// Spawns the push tasks.

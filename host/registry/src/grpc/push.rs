@@ -102,13 +102,22 @@ impl GrpcNaming {
         Ok(())
     }
 
+    /// Returns since when a push has been waiting for its turn, or for the subscriber's permission.
+    pub(crate) fn waiting_since(&self, subscription: &Subscription) -> Option<Millis> {
+        let ClientId::Connection(id) = &subscription.client else { return None };
+        let queued = self.push_queue.waiting_since(subscription);
+        self.denied.lock().get(&(id.clone(), subscription.service.clone())).copied().or(queued)
+    }
+
     /// Pushes the lists that subscribers missed, once they may read them again.
     pub(super) async fn retry_denied(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
         while stop.run_until_cancelled(tokio::time::sleep(DENIED_RETRY_INTERVAL)).await.is_some() {
-            let denied = std::mem::take(&mut *self.denied.lock());
-            for (id, service) in denied {
-                if self.connection_for(&id, &service).is_some() {
-                    self.retry_push(ClientId::Connection(id), service).await;
+            let denied: Vec<_> = self.denied.lock().keys().cloned().collect();
+            for key in denied {
+                let (id, service) = &key;
+                if self.server.connection(id).is_none_or(|connection| connection.may_read(service)) {
+                    self.denied.lock().remove(&key);
+                    self.retry_push(ClientId::Connection(key.0), key.1).await;
                 }
                 tokio::task::coop::consume_budget().await;
             }
@@ -126,7 +135,7 @@ impl GrpcNaming {
         if connection.may_read(service) {
             return Some(connection);
         }
-        self.denied.lock().insert((id.clone(), service.clone()));
+        self.denied.lock().entry((id.clone(), service.clone())).or_insert(self.clock.now());
         None
     }
 

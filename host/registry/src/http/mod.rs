@@ -22,10 +22,10 @@ pub use muster_core::naming::ParamLimits;
 pub(crate) use muster_protocols::http::{codes, error, params, reply};
 
 use crate::filters::FilterBinder;
+use crate::grpc::GrpcNaming;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingHandle, PublishedServices};
 use crate::probe::TestProber;
-use crate::push_queue::PushQueue;
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
@@ -59,8 +59,8 @@ pub struct NamingApi {
     pub lists: ListBuilder,
     /// UDP push statistics.
     pub pushes: UdpPush,
-    /// The pushes that have yet to reach their gRPC connections.
-    pub grpc_pushes: Arc<PushQueue>,
+    /// Knows the pushes that have yet to reach their gRPC connections.
+    pub grpc_naming: Arc<GrpcNaming>,
     /// Validates checker settings.
     pub plugins: PluginHost,
     /// Grants of plugins.

@@ -301,7 +301,7 @@ fn naming_api(
         naming: naming.clone(),
         lists: lists.clone(),
         pushes: push.clone(),
-        grpc_pushes: parts.grpc_naming.push_queue(),
+        grpc_naming: parts.grpc_naming.clone(),
         plugins: plugins.clone(),
         grants: grants.clone(),
         members: roster.clone(),

@@ -17,7 +17,8 @@ use std::sync::{Arc, Weak};
 /// The time by which the clock of a client's previous member may be ahead of this node's.
 ///
 /// The Go SDK drops lists until their time has passed that of its own. So a list that changed within this
-/// time, before or after a subscription, is pushed again this long after it.
+/// time after a subscription is pushed again when this time ends. In a cluster, so is one that changed within
+/// this time before it, while the client was moving.
 pub const CLOCK_TOLERANCE: Millis = Millis::from_secs(10);
 
 /// The subscriptions that are younger than [`CLOCK_TOLERANCE`].
@@ -58,9 +59,12 @@ impl Naming {
         self.filtered_services = scopes;
     }
 
-    /// Returns since when a push to this subscriber has been scheduled, if one is.
+    /// Returns since when a push to this subscriber has been scheduled or withheld, if one is.
     pub fn push_pending_since(&self, subscription: &Subscription) -> Option<Millis> {
-        self.pushes.pending_since(subscription)
+        let Subscription { client, service, clusters, .. } = subscription;
+        let scheduled = self.pushes.pending_of(service).filter(|push| push.to.contains(client, clusters));
+        let withheld = self.registry.subscribers.get(service).and_then(|all| all.withheld_since);
+        scheduled.map(|push| push.since).chain(withheld).min()
     }
 
     pub(super) fn schedule_first_push(&mut self, now: Millis, subscription: &Arc<Subscription>) {
@@ -76,16 +80,14 @@ impl Naming {
 
     /// Schedules the pushes that [`CLOCK_TOLERANCE`] describes.
     pub(in crate::naming) fn repeat_for_recent_subscriptions(&mut self, now: Millis) {
+        let window = if self.distro.is_some() { CLOCK_TOLERANCE + CLOCK_TOLERANCE } else { CLOCK_TOLERANCE };
         let RecentSubscriptions { expiries, other_change_at } = &mut self.recent_subscriptions;
         let due = std::iter::from_fn(|| expiries.pop_front_if(|(at, _)| *at <= now));
         for (expiry, subscription) in due.take(MAX_STEP_ITEMS) {
             let Some(subscription) = subscription.upgrade() else { continue };
             let Subscription { client, service, .. } = &*subscription;
-            let changed_at = self.registry.services.get(service).map(|entry| entry.unchanged_since());
-            if changed_at
-                .max(*other_change_at)
-                .is_some_and(|at| at + CLOCK_TOLERANCE + CLOCK_TOLERANCE > expiry)
-            {
+            let changed_at = self.registry.services.get(service).map(|entry| entry.unchanged_since(now));
+            if changed_at.max(*other_change_at).is_some_and(|at| at + window > expiry) {
                 self.pushes.schedule_one(now, self.options.push_delay, service, client);
             }
         }
@@ -93,7 +95,7 @@ impl Naming {
     }
 
     /// Schedules a push to the subscribers whose list differs between two consecutive snapshots. `None`
-    /// stands for a service without an entry.
+    /// stands for a list that is not known.
     pub(in crate::naming) fn schedule_pushes(
         &mut self,
         now: Millis,
@@ -158,39 +160,41 @@ impl Naming {
 
     pub(in crate::naming) fn push_due(&mut self, now: Millis) {
         for (service, push) in self.pushes.take_due(now) {
-            if self.switches.push_enabled {
-                self.push(now, &service, &push);
+            let is_sent = self.switches.push_enabled && self.push(now, &service, &push);
+            if let Some(all) = self.registry.subscribers.get_mut(&service) {
+                all.withheld_since = (!is_sent).then(|| all.withheld_since.unwrap_or(push.since));
             }
         }
     }
 
-    fn push(&mut self, now: Millis, service: &ServiceKey, push: &PendingPush) {
+    /// Returns `false` if the list is withheld.
+    fn push(&mut self, now: Millis, service: &ServiceKey, push: &PendingPush) -> bool {
         let Some(subscribers) = self.registry.subscribers.get(service).map(|all| all.by_client()) else {
-            return;
+            return true;
         };
         let to: Vec<_> = if push.to.is_for_change() {
-            subscribers.values().filter(|subscription| push.to.contains(subscription)).cloned().collect()
+            subscribers.values().filter(|one| push.to.contains(&one.client, &one.clusters)).cloned().collect()
         } else {
             push.to.clients.iter().filter_map(|id| subscribers.get(id)).cloned().collect()
         };
-        let entry = self.registry.services.get(service);
-        let was_published = entry.is_some_and(|entry| entry.ever_published);
-        let snapshot = entry.and_then(|entry| entry.snapshot.clone());
-        let snapshot = snapshot.or_else(|| self.publish_snapshot(now, service));
+        let was_published = self.registry.services.get(service).is_some_and(|entry| entry.ever_published);
+        let snapshot = self.registry.latest_snapshot(service).or_else(|| self.publish_snapshot(now, service));
         let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
         if push.to.is_for_change() {
             self.pushes.throttle(now, service, to.len().saturating_mul(snapshot.instances.len()));
         }
         if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
-            return; // All lists are pushed again when that changes.
+            return false; // All lists are pushed again when that changes.
         }
         if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {
-            return self.hold(service, &to);
+            self.hold(service, &to);
+            return false;
         }
         self.held.remove(service);
         if !to.is_empty() {
             self.effects.push(Effect::Push { since: push.since, snapshot, to });
         }
+        true
     }
 
     /// Returns the snapshot pushed for an unknown service.

@@ -5,7 +5,7 @@
 
 use super::change::ListChange;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
-use crate::naming::{MAX_STEP_ITEMS, Subscription};
+use crate::naming::MAX_STEP_ITEMS;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,14 +24,14 @@ const MAX_PUSH_INTERVAL: Millis = Millis::from_secs(2);
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::naming) struct Recipients {
     all: bool,
-    /// Values of [`Subscription::clusters`].
+    /// Selections of service clusters, as the subscribers wrote them.
     clusters: BTreeSet<ArcStr>,
     pub(in crate::naming) clients: BTreeSet<ClientId>,
 }
 
 impl Recipients {
-    pub(in crate::naming) fn contains(&self, subscription: &Subscription) -> bool {
-        self.covers(&subscription.clusters) || self.clients.contains(&subscription.client)
+    pub(in crate::naming) fn contains(&self, client: &ClientId, clusters: &str) -> bool {
+        self.covers(clusters) || self.clients.contains(client)
     }
 
     /// Returns whether the push reports a change, rather than being meant for single clients.
@@ -174,11 +174,8 @@ impl PushScheduler {
         self.changes.pending.len() + singles.count()
     }
 
-    /// Returns since when a push to this subscriber has been pending.
-    pub(in crate::naming) fn pending_since(&self, subscription: &Subscription) -> Option<Millis> {
-        let tables = [&self.changes, &self.singles].into_iter();
-        let pushes = tables.filter_map(|table| table.pending.get(&subscription.service));
-        pushes.filter(|push| push.to.contains(subscription)).map(|push| push.since).min()
+    pub(in crate::naming) fn pending_of(&self, service: &ServiceKey) -> impl Iterator<Item = &PendingPush> {
+        self.changes.pending.get(service).into_iter().chain(self.singles.pending.get(service))
     }
 
     pub(in crate::naming) fn next_deadline(&self) -> Option<Millis> {

@@ -125,20 +125,25 @@ pub(super) struct ServiceEntry {
     /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
-    /// The latest second in which a subscriber's list may have changed. This size fits beside the flags.
-    changed_second: u32,
+    /// The low bits of the latest time at which a subscriber's list may have changed. They fit beside the flags.
+    changed_at: u32,
     /// `None` if the next list must be repaired or rebuilt.
     draft: Option<ListDraft>,
 }
 
+#[expect(clippy::cast_possible_truncation, reason = "only differences are used")]
+const fn low_bits(time: Millis) -> u32 {
+    time.0 as u32
+}
+
 impl ServiceEntry {
     pub(super) fn record_list_change(&mut self, now: Millis) {
-        self.changed_second = u32::try_from(now.0.div_ceil(1_000)).unwrap_or(u32::MAX);
+        self.changed_at = low_bits(now);
     }
 
-    /// Returns a time since which no subscriber's list has changed.
-    pub(super) fn unchanged_since(&self) -> Millis {
-        Millis::from_secs(self.changed_second.into())
+    /// Returns a time since which no subscriber's list has changed. After 49 days it is later than necessary.
+    pub(super) fn unchanged_since(&self, now: Millis) -> Millis {
+        now.since(Millis(low_bits(now).wrapping_sub(self.changed_at).into()))
     }
 
     /// Returns the publications sorted by client, in the same order on every member.
@@ -340,7 +345,7 @@ impl Registry {
                 publications,
                 ever_published: false,
                 snapshot: None,
-                changed_second: 0,
+                changed_at: low_bits(now),
                 draft: None,
             })
         })
@@ -536,6 +541,9 @@ impl Registry {
 
     /// Builds the list of a service, with overlays, then masks, and last-known instances.
     pub(super) fn list(&mut self, key: &ServiceKey, masks: Option<&FactMasks>) -> Option<InstanceList> {
+        if let Some(subscribers) = self.subscribers.get_mut(key) {
+            subscribers.last_known_snapshot = None;
+        }
         let last_known = self.last_known.instances(key);
         let overlays = self.overlays.get(key);
         let Some(service) = self.services.get_mut(key) else {
@@ -549,6 +557,12 @@ impl Registry {
             ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
         Some(with_masks(masks, &service.draft.insert(draft).instances))
+    }
+
+    /// Returns the latest snapshot of a service. Without an entry, it is kept only for subscribers.
+    pub(super) fn latest_snapshot(&self, key: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
+        let own = self.services.get(key).and_then(|entry| entry.snapshot.clone());
+        own.or_else(|| self.subscribers.get(key)?.last_known_snapshot.clone())
     }
 
     /// Makes the result of [`Self::list`] the service's snapshot.
@@ -566,6 +580,8 @@ impl Registry {
             Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances, checks });
         if let Some(service) = service {
             service.snapshot = Some(snapshot.clone());
+        } else if let Some(subscribers) = self.subscribers.get_mut(key) {
+            subscribers.last_known_snapshot = Some(snapshot.clone());
         }
         snapshot
     }

@@ -1,7 +1,8 @@
 //! The subscribers of one service.
 
 use crate::ids::ClientId;
-use crate::naming::Subscription;
+use crate::naming::{ServiceSnapshot, Subscription};
+use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +12,10 @@ pub(in crate::naming) struct ServiceSubscribers {
     by_client: BTreeMap<ClientId, Arc<Subscription>>,
     /// The number of subscriptions with each value of [`Subscription::clusters`].
     by_clusters: BTreeMap<ArcStr, usize>,
+    /// The latest snapshot while the service has only last-known instances, and so no entry.
+    pub(super) last_known_snapshot: Option<Arc<ServiceSnapshot>>,
+    /// Since when the restart hold, unfitness or the switch `pushEnabled` has withheld a push.
+    pub(in crate::naming) withheld_since: Option<Millis>,
 }
 
 impl ServiceSubscribers {

@@ -448,7 +448,8 @@ fn empty_list_is_not_pushed_before_the_first_registration() {
     node.register_persistent(persistent(80));
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
     node.run_to(4_000);
-    assert_eq!(node.pushes, [(Millis(2_500), vec![], 1)], "a list that became empty is pushed");
+    let expected = [(Millis(2_000), vec![80], 1), (Millis(2_500), vec![], 1)];
+    assert_eq!(node.pushes, expected, "a list that became empty is pushed");
 }
 
 #[test]

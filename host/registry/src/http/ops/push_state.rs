@@ -26,7 +26,7 @@ pub(crate) async fn of(
 /// Reads the stages in the order in which a push passes them, so that none is missed.
 fn state(app: &NamingApi, subscription: &Subscription, scheduled: Option<Millis>) -> Option<PushState> {
     let ClientId::Connection(id) = &subscription.client else { return None };
-    let queued = app.grpc_pushes.waiting_since(subscription);
+    let queued = app.grpc_naming.waiting_since(subscription);
     let progress = app.grpc.connection(id)?.push_progress(&push_key(&subscription.service));
     let outstanding = [scheduled, queued, progress.outstanding].into_iter().flatten().min();
     let state = match outstanding {
