@@ -364,9 +364,9 @@ OTHERS = [
     ),
     Suite(
         "restarts",
-        "30 restarts of a node and of a cluster under 20 Java providers",
+        "30 restarts of a node and of a cluster under 20 Java providers; restarts under the subscribers of three SDKs",
         cores=OWN_CORES,
-        tools=("java-2", "java-3"),
+        tools=("java-2", "java-3", "go-grpc", "python-3", "faketime"),
         tests=("clients::restarts::*",),
     ),
     Suite(
