@@ -345,7 +345,7 @@ impl Registry {
                 publications,
                 ever_published: false,
                 snapshot: None,
-                changed_at: low_bits(now),
+                changed_at: 0,
                 draft: None,
             })
         })
