@@ -327,6 +327,25 @@ fn a_version_that_one_member_refuses_becomes_active_nowhere() {
     });
 }
 
+#[test]
+fn concurrent_installations_of_one_version_activate_it() {
+    let node = Node::with(fast_rollout(Config::new()));
+    let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
+    let request = Request::new("POST", path).wasm(component("connects"));
+    let stored = std::thread::scope(|scope| {
+        let senders = [(); 4].map(|()| node.http()).map(|http| {
+            let request = &request;
+            scope.spawn(move || http.send(request))
+        });
+        senders.map(|sender| sender.join().expect("it is sent"))
+    });
+    assert!(stored.iter().any(|reply| reply.status == 200), "{stored:?}");
+    eventually(ROLLOUT_TIMEOUT, || {
+        let seen = versions(&node);
+        ensure(seen["versions"][0]["state"] == "active", || seen.to_string())
+    });
+}
+
 /// Returns a directory with a version of `guest` signed by its `team.key`, and the public key.
 fn signed_plugin(version: &str) -> (TempDir, String) {
     let dir = TempDir::with_prefix("muster-signed-").expect("a temporary directory");

@@ -392,6 +392,12 @@ impl RolloutTask {
 
     /// Starts the rollout of the cluster's candidate.
     async fn start_candidate(&mut self, identity: &PluginIdentity, desired_candidate: &CandidateVersion) {
+        let is_same = |item: &mut LocalCandidate| item.digests == desired_candidate.version;
+        if self.candidate(identity).is_some_and(is_same) {
+            // Several members have proposed it. Dropping the earlier rollout must not delete its files.
+            self.store.entry(identity, VersionOrigin::Installed).proposed =
+                Some(desired_candidate.version.clone());
+        }
         if self.candidate(identity).is_some_and(|item| item.rollout.stage() != RolloutStage::Probation) {
             self.abort_candidate(identity, RollbackReason::Replaced).await;
         }
