@@ -78,6 +78,23 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
 }
 
 #[test]
+fn the_binding_of_a_missing_filter_is_listed_and_applies_its_fault_policy() {
+    let dir = plugin_dir("zone_filter");
+    let extra = "[[subscriber]]\ncidr = \"127.0.0.0/8\"\nlabels = { zone = \"b\" }\n";
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy());
+    let mut node = Node::with(config.append(extra));
+    plugin_ok(&node, &["bind", "guest", "--service", "lacking", "--on-fault", "none", "--timeout", "5s"]);
+    node.stop();
+    std::fs::remove_file(dir.path().join("guest.wasm")).expect("removed");
+    node.start_again();
+    register(&node, "lacking", "127.0.0.1", &LONG_LIVED.replace("metadata=", "metadata=zone%3Db%2C"));
+    assert_eq!(host_count(&node, "lacking"), 0);
+    assert!(plugin_ok(&node, &["filters"]).contains("lacking"));
+    write_guest(&dir, "zone_filter");
+    eventually(secs(90.0), || ensure(host_count(&node, "lacking") == 1, || node.log()));
+}
+
+#[test]
 fn lists_are_repushed_when_their_filter_leaves_quarantine() {
     let node = Node::start();
     for ip in ["10.0.0.1", "10.0.0.2"] {

@@ -77,24 +77,16 @@ impl FilterBinder {
 
     /// Applies the current rows and pushes the lists whose filter changed.
     ///
-    /// A binding whose plugin is not loaded yet is skipped with a warning. If a plugin cannot be called, its
-    /// fault policy applies.
+    /// If a plugin is missing or cannot be called, the fault policy of its binding applies.
     pub async fn sync_bindings(&self) {
         let guard = self.sync_lock.lock().await;
         let mut bindings = Vec::new();
-        for (plugin, bound) in self.desired.filter_bindings() {
-            let bound = to_filter_settings(&plugin, bound)
-                .and_then(|filter| Ok(bind(&self.plugins, &self.secrets, &filter)?));
-            match bound {
-                Ok(binding) => bindings.push(ActiveBinding { is_cluster_wide: true, ..binding }),
-                Err(error) => {
-                    tracing::warn!(
-                        plugin,
-                        %error,
-                        "failed to apply cluster-wide filter binding on this node"
-                    );
-                }
-            }
+        for filter in self.cluster_filters() {
+            let binding = bind(&self.plugins, &self.secrets, &filter).unwrap_or_else(|error| {
+                tracing::warn!(plugin = filter.plugin, %error, "push filter is unavailable");
+                ActiveBinding::unbound(&filter)
+            });
+            bindings.push(ActiveBinding { is_cluster_wide: true, ..binding });
         }
         let changed = self.filters.set_cluster_bindings(bindings);
         let labels_changed = self.filters.set_cluster_labels(&self.desired.labels());

@@ -17,7 +17,8 @@ pub(super) struct ActiveBinding {
     /// Whether the binding is replicated to all members.
     pub(super) is_cluster_wide: bool,
     pub(super) scope: Scope,
-    pub(super) filter: PushFilter,
+    /// `None` if this node lacks the plugin, which is a fault of every call.
+    pub(super) filter: Option<PushFilter>,
     /// The settings as configured, with references to secrets.
     pub(super) configured_settings: Settings,
     /// The settings with the current values of their secrets.
@@ -30,9 +31,25 @@ pub(super) struct ActiveBinding {
 }
 
 impl ActiveBinding {
+    /// Returns a binding without its plugin.
+    pub(super) fn unbound(filter: &settings::FilterSettings) -> Self {
+        let settings::FilterSettings { plugin, scope, on_fault, timeout, settings } = filter.clone();
+        Self {
+            plugin,
+            is_cluster_wide: false,
+            scope,
+            filter: None,
+            settings: ArcSwap::from_pointee(settings.clone()),
+            redacted_settings: settings.clone(),
+            configured_settings: settings,
+            on_fault,
+            timeout,
+        }
+    }
+
     /// Returns whether both bindings behave the same.
     pub(super) fn is_equivalent(&self, other: &Self) -> bool {
-        let key = |item: &Self| (item.policy(), item.timeout, item.is_cluster_wide);
+        let key = |item: &Self| (item.policy(), item.timeout, item.is_cluster_wide, item.filter.is_some());
         self.plugin == other.plugin
             && self.scope == other.scope
             && self.redacted_settings == other.redacted_settings
@@ -46,9 +63,9 @@ impl ActiveBinding {
     }
 
     pub(super) fn policy(&self) -> FilterPolicy {
-        self.on_fault.unwrap_or(match self.filter.on_fault() {
-            OnFault::Keep | OnFault::PassAll => FilterPolicy::All,
-            OnFault::PassNone => FilterPolicy::None,
+        self.on_fault.unwrap_or(match self.filter.as_ref().map(PushFilter::on_fault) {
+            None | Some(OnFault::Keep | OnFault::PassAll) => FilterPolicy::All,
+            Some(OnFault::PassNone) => FilterPolicy::None,
         })
     }
 }
@@ -85,7 +102,7 @@ impl PushFilters {
         let local = self.0.local.load();
         let changed = local.bindings.iter().filter_map(|binding| {
             let resolved =
-                secrets.resolve(&binding.filter.descriptor(), &binding.configured_settings).ok()?;
+                secrets.resolve(&binding.filter.as_ref()?.descriptor(), &binding.configured_settings).ok()?;
             (**binding.settings.load() != resolved).then(|| {
                 binding.settings.store(Arc::new(resolved));
                 binding.scope.clone()
@@ -166,16 +183,10 @@ pub(super) fn bind(
     };
     let mut redacted_settings = filter.settings.clone();
     redacted_settings.retain(|key, _| descriptor.secrets().all(|secret| secret != key));
-    let settings::FilterSettings { scope, on_fault, timeout, .. } = filter.clone();
     Ok(ActiveBinding {
-        plugin,
-        is_cluster_wide: false,
-        scope,
-        filter: push_filter,
-        configured_settings: filter.settings.clone(),
+        filter: Some(push_filter),
         settings,
         redacted_settings,
-        on_fault,
-        timeout,
+        ..ActiveBinding::unbound(filter)
     })
 }

@@ -11,7 +11,8 @@ use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::plugin::Selection;
 use muster_rollout::plugin_failures::{FailureKind, FailureSubject};
 use muster_settings::FilterPolicy;
-use muster_wasm::{FilterCall, PluginError, SnapshotCandidates, SubscriberReads};
+use muster_wasm::{FilterCall, PluginError, PushFilter, SnapshotCandidates, SubscriberReads};
+use std::fmt::Display;
 use std::sync::Arc;
 
 /// Maximum number of subscribers evaluated in one batch. The first is notified only when the last has a
@@ -81,8 +82,17 @@ impl PushFilters {
     ) -> Vec<FilterResult> {
         let InstanceQuery { healthy_only, enabled_only, protection, .. } = *query;
         let query = InstanceQuery { clusters: "", healthy_only, enabled_only, protection };
+        let Some(filter) = &binding.filter else {
+            // The arrival of the plugin changes the binding, which pushes the lists again.
+            let fault = ("plugin.missing", &"this node has no version of the filter" as &dyn Display);
+            let fallback = |recipient| {
+                let (key, list) = self.list(binding, snapshot, &query, recipient);
+                self.apply_policy(binding, &key, recipient, &list, fault)
+            };
+            return recipients.iter().map(fallback).collect();
+        };
         let cached = |recipient| {
-            self.cached_result(binding, &self.list(binding, snapshot, &query, recipient).1, recipient)
+            self.cached_result(filter, &self.list(binding, snapshot, &query, recipient).1, recipient)
         };
         let cached: Option<Vec<_>> = recipients.iter().map(cached).collect();
         if let Some(all) = cached {
@@ -90,20 +100,21 @@ impl PushFilters {
         }
         let filters = self.clone();
         let bound = binding.clone();
+        let plugin = filter.clone();
         let shared_snapshot = snapshot.clone();
         let batch = recipients.clone();
         let evaluation = async move {
             let mut all = Vec::with_capacity(batch.len());
             // The threads are shared: a guest yields every millisecond.
             for recipient in &*batch {
-                all.push(filters.evaluate(&bound, &shared_snapshot, &query, recipient).await);
+                all.push(filters.evaluate((&bound, &plugin), &shared_snapshot, &query, recipient).await);
             }
             all
         };
-        binding.filter.on_guest_threads(evaluation).await.unwrap_or_else(|error| {
+        filter.on_guest_threads(evaluation).await.unwrap_or_else(|error| {
             let fallback = |recipient| {
                 let (key, list) = self.list(binding, snapshot, &query, recipient);
-                let cached = self.cached_result(binding, &list, recipient);
+                let cached = self.cached_result(filter, &list, recipient);
                 cached.unwrap_or_else(|| self.fallback_result(binding, &key, recipient, &list, &error))
             };
             recipients.iter().map(fallback).collect()
@@ -113,27 +124,27 @@ impl PushFilters {
     /// Returns the cached result for an equivalent subscriber.
     fn cached_result(
         &self,
-        binding: &ActiveBinding,
+        filter: &PushFilter,
         list: &CachedList,
         recipient: &ListRecipient,
     ) -> Option<FilterResult> {
-        let (inputs, indices) = binding.filter.memoise().then(|| list.get(&recipient.subscriber))??;
+        let (inputs, indices) = filter.memoise().then(|| list.get(&recipient.subscriber))??;
         Some(FilterResult { indices, outcome: FilterOutcome::Selected { inputs } })
     }
 
     /// Calls the filter unless the result is cached. Must run on the guest threads.
     async fn evaluate(
         &self,
-        binding: &Arc<ActiveBinding>,
+        (binding, filter): (&Arc<ActiveBinding>, &PushFilter),
         snapshot: &Arc<ServiceSnapshot>,
         query: &InstanceQuery<'static>,
         recipient: &ListRecipient,
     ) -> FilterResult {
         let (key, list) = self.list(binding, snapshot, query, recipient);
-        if let Some(cached) = self.cached_result(binding, &list, recipient) {
+        if let Some(cached) = self.cached_result(filter, &list, recipient) {
             return cached;
         }
-        match self.select(binding, &snapshot.key, &list, recipient).await {
+        match self.select((binding, filter), &snapshot.key, &list, recipient).await {
             Ok((selection, inputs)) => {
                 let which = match selection {
                     Selection::All => None,
@@ -142,7 +153,7 @@ impl PushFilters {
                 if binding.policy() == FilterPolicy::Last {
                     lock(&self.0.last_results).record(&key, &inputs, &which, list.candidates.instances());
                 }
-                if binding.filter.memoise() {
+                if filter.memoise() {
                     list.insert(inputs.clone(), which.clone());
                 }
                 FilterResult { indices: which, outcome: FilterOutcome::Selected { inputs } }
@@ -155,7 +166,7 @@ impl PushFilters {
     /// result omits. If it selects only those, it is called again without them.
     async fn select(
         &self,
-        binding: &ActiveBinding,
+        (binding, filter): (&ActiveBinding, &PushFilter),
         service: &ServiceKey,
         list: &CachedList,
         recipient: &ListRecipient,
@@ -170,18 +181,19 @@ impl PushFilters {
         let mut discarded = None;
         if let Some((candidates, input)) = &list.with_failing {
             let (selection, reads) =
-                self.call_filter(binding, call(candidates), candidates.instances()).await?;
+                self.call_filter((binding, filter), call(candidates), candidates.instances()).await?;
             let Selection::Only(indices) = &selection else { return Ok((selection, reads)) };
             if let Some(indices) = input.to_result_indices(indices) {
                 return Ok((Selection::Only(indices), reads));
             }
             discarded = Some((selection, reads));
         }
-        let selected = self.call_filter(binding, call(&list.candidates), list.candidates.instances()).await?;
+        let selected =
+            self.call_filter((binding, filter), call(&list.candidates), list.candidates.instances()).await?;
         Ok(merge_reads((selected, discarded)))
     }
 
-    /// Applies the fault policy after a failed call.
+    /// Schedules a retry and applies the fault policy, after a failed call.
     fn fallback_result(
         &self,
         binding: &ActiveBinding,
@@ -192,9 +204,21 @@ impl PushFilters {
     ) -> FilterResult {
         tracing::debug!(service = %key.0, error = error as &dyn std::error::Error, "push filter call failed");
         lock(&self.0.retries).record_failure(&key.0, error);
+        self.apply_policy(binding, key, recipient, list, (error.code(), error))
+    }
+
+    /// Records a fault, and returns the result that the fault policy selects.
+    fn apply_policy(
+        &self,
+        binding: &ActiveBinding,
+        key: &ListKey,
+        recipient: &ListRecipient,
+        list: &CachedList,
+        (code, error): (&'static str, &dyn Display),
+    ) -> FilterResult {
         if let Some((failures, clock)) = self.0.failures.get() {
             let subject = failure_subject(binding, &key.0, &recipient.subscriber.address);
-            failures.record_failure(clock.date(), &subject, error.code(), error);
+            failures.record_failure(clock.date(), &subject, code, error);
         }
         let policy = binding.policy();
         let instances = list.candidates.instances();
@@ -202,7 +226,7 @@ impl PushFilters {
             FilterPolicy::All | FilterPolicy::None => None,
             FilterPolicy::Last => lock(&self.0.last_results).find(key, &recipient.subscriber, instances),
         };
-        let outcome = FilterOutcome::Fault { code: error.code(), policy, used_last_result: last.is_some() };
+        let outcome = FilterOutcome::Fault { code, policy, used_last_result: last.is_some() };
         let indices = match policy {
             FilterPolicy::All => None,
             FilterPolicy::None => Some(Arc::from([])),

@@ -54,7 +54,7 @@ impl PushFilters {
             .retain(|name, _| network.as_ref().is_none_or(|network| !network.labels.contains_key(name)));
         Some(FilterExplanation {
             plugin: binding.plugin.clone(),
-            version: binding.filter.descriptor().version.clone(),
+            version: binding.filter.as_ref().map_or("-".into(), |filter| filter.descriptor().version.clone()),
             scope: binding.describe(),
             settings: binding.redacted_settings.clone(),
             policy: binding.policy(),

@@ -10,7 +10,7 @@ use muster_core::plugin::{PluginKind, Selection, Settings};
 use muster_core::{ClientId, Instance};
 use muster_protocols::grpc::GrpcServer;
 use muster_rollout::{CallInput, CallResult};
-use muster_wasm::{FilterCall, PluginError, PluginVersion, SubscriberReads};
+use muster_wasm::{FilterCall, PluginError, PluginVersion, PushFilter, SubscriberReads};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +27,14 @@ impl PushFilters {
     /// Calls the filter of `binding`, supervised by its previous version if it is in probation.
     pub(super) async fn call_filter(
         &self,
-        binding: &ActiveBinding,
+        (binding, filter): (&ActiveBinding, &PushFilter),
         call: FilterCall,
         instances: &[Arc<Instance>],
     ) -> Result<Selected, PluginError> {
         let kind = PluginKind::PushFilter;
         let name = &binding.plugin;
         let observed = self.0.trials.get().and_then(|trials| Some((trials, trials.calls(kind, name)?)));
-        let Some((trials, calls)) = observed else { return binding.filter.select_inline(call).await };
+        let Some((trials, calls)) = observed else { return filter.select_inline(call).await };
         let call = &call;
         let result = match trials.get(kind, name) {
             Some(trial) => {
@@ -42,14 +42,9 @@ impl PushFilters {
                 let effect = |selected: &Selected| CallResult::of_selection(call, instances, selected);
                 trial.supervise(true, select, effect).await.map(merge_reads)
             }
-            None => binding.filter.select_inline(call.clone()).await,
+            None => filter.select_inline(call.clone()).await,
         };
-        calls.keep_selection(
-            call,
-            instances,
-            (&binding.filter.descriptor(), &binding.configured_settings),
-            &result,
-        );
+        calls.keep_selection(call, instances, (&filter.descriptor(), &binding.configured_settings), &result);
         result
     }
 }
