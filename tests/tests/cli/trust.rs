@@ -84,21 +84,17 @@ impl PluginAuthor {
             .set("plugins", "trust-keys", &format!("[{:?}]", self.key()))
     }
 
-    /// Asserts that a node exits at startup with the given messages, without compiling anything.
+    /// Asserts that a node would skip the plugin's file, with the given messages.
     #[track_caller]
-    fn assert_startup_fails(&self, config: Config, fragments: &[&str]) {
+    fn assert_skipped(&self, config: Config, fragments: &[&str]) {
         let dir = TempDir::with_prefix("muster-refused-").expect("a temporary directory");
-        let cache = dir.path().join("cache");
-        let config = config.text("plugins", "cache-dir", &cache.to_string_lossy());
-        let mut process = Process::start(&mut command(&config, dir.path()), None);
-        let (code, output) = wait_for_exit(&mut process);
-        assert_eq!(code, Some(2), "{output}");
-        for fragment in fragments {
+        // Writes the settings.
+        drop(command(&config, dir.path()));
+        let settings = dir.path().join("muster.toml");
+        let output = self.run_ok(&["list", "--config", &settings.to_string_lossy()]);
+        for fragment in fragments.iter().chain(&["the node will skip this file"]) {
             assert!(output.contains(fragment), "no {fragment:?} in {output}");
         }
-        let files = std::fs::read_dir(&cache).into_iter().flatten().flatten();
-        let mut names = files.map(|file| file.file_name().to_string_lossy().into_owned());
-        assert!(!names.any(|name| name.ends_with(".cwasm")), "a rejected plugin was compiled: {output}");
     }
 }
 
@@ -171,35 +167,29 @@ fn node_loads_only_unmodified_plugins_signed_by_a_trusted_key() {
     let mut changed = wasm.clone();
     changed.extend(*b"\x00\x02\x01x"); // A custom section does not change behaviour.
     author.write("plugins/tcp.wasm", changed);
-    author.assert_startup_fails(author.node_config(), &mismatch_error);
-    author.assert_startup_fails(without_trust_keys(&author), &mismatch_error);
+    author.assert_skipped(author.node_config(), &mismatch_error);
+    author.assert_skipped(without_trust_keys(&author), &mismatch_error);
     author.assert_rejected(&["verify", "plugins/tcp.wasm"], &["does not match these files"]);
     author.write("plugins/tcp.wasm", &wasm);
     author.write("plugins/tcp.toml", manifest.replace("dial = true", "dial = true # and more"));
-    author.assert_startup_fails(author.node_config(), &mismatch_error);
-    author.assert_startup_fails(
-        without_trust_keys(&author).text("plugins", "unsigned", "allow"),
-        &mismatch_error,
-    );
+    author.assert_skipped(author.node_config(), &mismatch_error);
+    author.assert_skipped(without_trust_keys(&author).text("plugins", "unsigned", "allow"), &mismatch_error);
     author.write("plugins/tcp.toml", &manifest);
     let mut bytes = STANDARD.decode(signature.trim_end().rsplit(' ').next().expect("one")).expect("base64");
     bytes[40] ^= 1;
     let flipped = signature.trim_end().rsplit_once(' ').expect("two words").0.to_owned();
     author.write("plugins/tcp.sig", format!("{flipped} {}\n", STANDARD.encode(bytes)));
-    author.assert_startup_fails(author.node_config(), &mismatch_error);
+    author.assert_skipped(author.node_config(), &mismatch_error);
     author.write("plugins/tcp.sig", "nonsense");
-    author.assert_startup_fails(author.node_config(), &["invalid signature file"]);
+    author.assert_skipped(author.node_config(), &["invalid signature file"]);
     std::fs::remove_file(author.path("plugins/tcp.sig")).expect("removed");
-    author.assert_startup_fails(
+    author.assert_skipped(
         author.node_config(),
         &["it is not signed", "muster plugin sign", "unsigned = \"warn\""],
     );
     author.run_ok(&["keygen", "other.key"]);
     author.run_ok(&["sign", "plugins/tcp.wasm", "--key", "other.key"]);
-    author.assert_startup_fails(
-        author.node_config(),
-        &["not in plugins.trust-keys", "trust-keys = [\"ed25519:"],
-    );
+    author.assert_skipped(author.node_config(), &["not in plugins.trust-keys", "trust-keys = [\"ed25519:"]);
     // With a permissive policy the same plugin loads.
     let node = Node::with(author.node_config().text("plugins", "unsigned", "warn"));
     muster_tests::eventually(START_DEADLINE, || {
@@ -346,9 +336,10 @@ fn installed_plugins_are_verified_again_at_startup() {
     // The key is no longer trusted.
     author.run_ok(&["keygen", "other.key"]);
     let other = author.text("other.key.pub").trim().to_owned();
-    let config = trusting(&other).with_port(muster_tests::ports::free_port);
-    let mut process = Process::start(&mut command(&config, node.directory()), None);
-    let (code, output) = wait_for_exit(&mut process);
-    assert!(code == Some(2) && output.contains("not in plugins.trust-keys"), "{code:?} {output}");
-    node.start_again_with(trusting(&author.key()));
+    node.start_again_with(trusting(&other));
+    let plugins = node.get("/nacos/v3/admin/muster/plugins/versions?name=TCP").data();
+    assert!(plugins[0]["versions"][0]["manifestSha256"].is_null(), "the bundled version runs: {plugins}");
+    muster_tests::eventually(START_DEADLINE, || {
+        muster_tests::wait::ensure(node.log().contains("not in plugins.trust-keys"), || node.log())
+    });
 }

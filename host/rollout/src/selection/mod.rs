@@ -6,8 +6,7 @@
 //! - The active version stays active. Another version in `plugins.directory` goes through a rollout.
 //! - A file is used without a rollout if the node has never seen its plugin, or if the settings name the
 //!   plugin and no version of it is active.
-//! - An unusable file is skipped. That is an error only if the settings name its plugin, or if it is
-//!   untrusted and the running node has not refused it before.
+//! - An unusable or untrusted file is skipped. That is an error only if the settings name its plugin.
 
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
 use crate::plugins::{self, PluginComponent, PluginIdentity, PluginsError};
@@ -73,7 +72,7 @@ impl PluginSelection {
             store,
         };
         let files = selection.read_directory(settings)?;
-        let files = selection.admit_files(files, &trust)?;
+        let files = selection.admit_files(files, &trust);
         selection.admitted = files.keys().cloned().collect();
         selection.forget_removed(&files, settings);
 
@@ -194,7 +193,7 @@ impl PluginSelection {
         &mut self,
         files: BTreeMap<PluginIdentity, PluginPackage>,
         trust: &TrustPolicy,
-    ) -> Result<BTreeMap<PluginIdentity, PluginPackage>, PluginsError> {
+    ) -> BTreeMap<PluginIdentity, PluginPackage> {
         let mut admitted = BTreeMap::new();
         for (identity, package) in files {
             let Err(source) = check_trust(&package, trust, VersionOrigin::Directory) else {
@@ -202,12 +201,9 @@ impl PluginSelection {
                 continue;
             };
             let error = PluginsError::Trust { path: package.component.origin.clone(), source };
-            if !self.was_refused(&package) {
-                return Err(error);
-            }
             self.skipped.push(SkippedFile::new(&package, error));
         }
-        Ok(admitted)
+        admitted
     }
 
     /// Removes the entries of directory plugins whose file is gone. An unidentified file may be a partially
@@ -224,7 +220,7 @@ impl PluginSelection {
         });
     }
 
-    /// Reads the active versions from the data directory. A version from `plugins.directory` that is no
+    /// Reads the active versions from the data directory. A version that is no
     /// longer trusted is replaced by the current file, which may have been signed since.
     fn stored_versions(
         &mut self,
@@ -244,9 +240,6 @@ impl PluginSelection {
                 continue;
             };
             let error = PluginsError::Trust { path: package.component.origin.clone(), source };
-            if entry.origin == VersionOrigin::Installed {
-                return Err(error);
-            }
             self.store.retain(|other, _| *other != identity);
             if !files.contains_key(&identity) {
                 let new_entry = self.store.entry(&identity, VersionOrigin::Directory);

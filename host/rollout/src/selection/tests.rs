@@ -112,11 +112,15 @@ fn corrupt_or_missing_stored_file_error_names_file_and_fix() {
 }
 
 #[test]
-fn untrusted_installed_version_prevents_startup() {
+fn untrusted_installed_version_prevents_startup_only_if_the_settings_name_it() {
     let mut node = TestNode::new();
     node.install("one");
     node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
+    node.settings.lookup.kind = "own".into();
     assert!(node.start().unwrap_err().contains("it is not signed"));
+    node.settings.lookup.kind = "file".into();
+    assert!(node.warnings()[0].contains("it is not signed"));
+    assert_eq!(node.start(), Ok(None));
 }
 
 #[test]
@@ -135,7 +139,7 @@ fn a_file_that_was_signed_later_replaces_the_stored_one() {
     assert_eq!(node.start(), runs("one"));
     let key = trust::SigningKey::create(&node.file("key")).unwrap();
     node.settings.plugins.trust_keys = vec![trust::TrustKey { key: key.public(), name: "team".into() }];
-    assert!(node.start().unwrap_err().starts_with("plugin F/own.wasm: it is not signed"));
+    assert!(node.warnings()[0].starts_with("plugin F/own.wasm: it is not signed"));
     let signature =
         trust::Signatures::sign(&key, &trust::PackageStatement::new(b"one", MANIFEST.as_bytes()), None);
     fs::write(node.file("own.sig"), signature.to_string()).unwrap();
@@ -189,11 +193,11 @@ fn unusable_files_are_skipped_with_a_hint() {
 }
 
 #[test]
-fn unsigned_file_prevents_startup_unless_already_refused() {
+fn unsigned_file_is_skipped() {
     let mut node = TestNode::new();
     node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
     node.put("own", "one", MANIFEST);
-    assert!(node.start().unwrap_err().contains("it is not signed"));
+    assert!(node.warnings()[0].contains("it is not signed"));
     node.refuse("own.wasm");
     // A running node skips these before it checks signatures.
     node.put("copy", "other", MANIFEST);
