@@ -8,7 +8,6 @@ pub struct {{type}};
 impl HealthCheck for {{type}} {
     fn describe() -> Descriptor {
         Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "responds to a line with the expected text")
-            .setting(Setting::text("send", "the line to send").default("PING"))
             .setting(Setting::text("expect", "expected prefix of the response").default("+PONG"))
     }
 
@@ -20,7 +19,7 @@ impl HealthCheck for {{type}} {
     }
 
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        match exchange(settings, net) {
+        match exchange(net) {
             Ok(response) if response.starts_with(settings.text("expect").as_bytes()) => Ok(Verdict::passed()),
             Ok(_) => Ok(Verdict::failed("{{name}}.answer", "unexpected response")),
             // Maps refused, timed out, denied and other errors to their standard outcomes.
@@ -30,9 +29,9 @@ impl HealthCheck for {{type}} {
 }
 
 /// Sends the line and returns the first line of the response.
-fn exchange(settings: &Settings, net: &impl Net) -> Result<Vec<u8>, DialError> {
+fn exchange(net: &impl Net) -> Result<Vec<u8>, DialError> {
     let mut connection = net.connect(None)?;
-    connection.write_all(format!("{}\r\n", settings.text("send")).as_bytes())?;
+    connection.write_all(b"PING\r\n")?;
     let mut line = Vec::new();
     let mut part = [0; 512];
     while !line.contains(&b'\n') && line.len() < 4096 {
