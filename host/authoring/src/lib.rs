@@ -31,6 +31,7 @@ mod wit;
 
 pub use probe::{ProbeRunArgs, probe};
 pub use run::PluginRunArgs;
+pub use sources::check_build;
 
 use load::{PluginLocation, host, load_component, load_one, load_with_grants, locate};
 use muster_command::Failure;

@@ -152,7 +152,7 @@ pub(super) fn is_built(root: &Path) -> bool {
 ///
 /// # Errors
 /// Refuses a project directory whose manifest has changed: the old one would deny what was just granted.
-pub(super) fn check_build(plugin: &str, component: &Path) -> Result<(), Failure> {
+pub fn check_build(plugin: &str, component: &Path) -> Result<(), Failure> {
     let Some(root) = project::root_of(component) else { return Ok(()) };
     let names_project = Path::new(plugin).is_dir();
     let directory = if names_project { plugin.to_owned() } else { root.display().to_string() };

@@ -54,6 +54,9 @@ fn a_stale_project_is_reported_and_a_watched_one_is_built() {
     write("probe.c", "broken");
     let warned = output(RUN);
     assert!(warned.contains("probe.c has changed") && warned.contains("verdict"), "{warned}");
+    let file = built.split_whitespace().find(|word| word.ends_with(".wasm")).unwrap();
+    let warned = output(&format!("plugin install {file} --server http://127.0.0.1:1"));
+    assert!(warned.contains("probe.c has changed"), "{warned}");
     write("plugin.toml", &(fs::read_to_string(dir.path().join("plugin.toml")).unwrap() + "\n"));
     let refused = output(RUN);
     assert!(refused.contains("plugin.toml has changed") && !refused.contains("verdict"), "{refused}");

@@ -152,6 +152,7 @@ impl PluginNameArgs {
 
 pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
     let package = PluginPackage::read(&install.file).map_err(Failure::failed)?;
+    muster_authoring::check_build(&install.file.to_string_lossy(), &install.file)?;
     let text = |bytes: &[u8], extension: &str| {
         let path = install.file.with_extension(extension);
         let text = String::from_utf8(bytes.to_vec());
