@@ -3,8 +3,8 @@
 
 use super::project::{self, MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
 use super::sources::{SourceDigests, record_build};
-use super::{Failure, debug_info, first_manifest, load_component};
-use muster_command::{exit, print_line, runtime};
+use super::{Failure, debug_info, first_manifest, load_component, sdk_copy};
+use muster_command::{exit, print_line, runtime, warn};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
 use std::fs;
@@ -19,9 +19,17 @@ pub struct BuildArgs {
     /// Project directory
     #[arg(default_value = ".")]
     project: PathBuf,
+    /// Rust: first replace the project's copy of the SDK, in muster-sdk/, with this program's
+    #[arg(long)]
+    update_sdk: bool,
 }
 
 pub(super) fn run(arguments: &BuildArgs) -> Result<u8, Failure> {
+    if arguments.update_sdk {
+        sdk_copy::update(&arguments.project)?;
+        print_line("Updated the SDK.");
+    }
+    sdk_copy::outdated_warning(&arguments.project).into_iter().for_each(warn);
     let (component, inspection) = build(&arguments.project)?;
     let manifest = manifest(&arguments.project)?;
     // Load it as a node would, to catch a wrong name or a missing grant.

@@ -23,6 +23,7 @@ mod oci;
 mod probe;
 mod project;
 mod run;
+mod sdk_copy;
 mod ship;
 mod sign;
 mod sources;

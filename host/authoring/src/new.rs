@@ -1,7 +1,7 @@
 //! `muster plugin new`: creates a plugin project.
 
-use super::embedded::{self, EmbeddedFile, RustTemplate};
-use super::{Failure, languages};
+use super::embedded::{self, RustTemplate};
+use super::{Failure, languages, sdk_copy};
 use muster_command::{exit, print_line};
 use muster_core::plugin::PluginKind;
 use std::fs;
@@ -155,31 +155,7 @@ fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), Fa
     if sdk.is_some() {
         return Ok(());
     }
-    let copy = root.join("muster-sdk");
-    write_file(&copy.join("Cargo.toml"), &fill(embedded::SDK_CARGO))?;
-    let write_files = |files: &[EmbeddedFile], directory: &Path| {
-        files.iter().try_for_each(|(path, text)| {
-            let text = if path.ends_with(".md") { without_external_links(text) } else { (*text).to_owned() };
-            write_file(&directory.join(path), &text)
-        })
-    };
-    write_files(embedded::SDK, &copy)?;
-    write_files(embedded::WIT, &copy.join("wit"))
-}
-
-/// Replaces the links of an SDK page that lead out of the SDK, and so out of a project, with the path in the
-/// Muster repository.
-fn without_external_links(page: &str) -> String {
-    let mut rewritten = String::new();
-    let mut rest = page;
-    while let Some((before, after)) = rest.split_once("](../../")
-        && let (Some((text, label)), Some((target, tail))) = (before.rsplit_once('['), after.split_once(')'))
-    {
-        let path = target.split('#').next().unwrap_or(target);
-        rewritten.extend([text, label, " (`", path, "` in the Muster repository)"]);
-        rest = tail;
-    }
-    rewritten + rest
+    sdk_copy::write(root)
 }
 
 /// Writes a non-Rust project and makes its scripts executable.
