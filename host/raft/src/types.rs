@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &[];
+const NEWEST_COMMANDS: &[&str] = &["PluginVersions"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -225,6 +225,17 @@ mod tests {
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
+        }
+    }
+
+    #[test]
+    fn plugin_versions_need_an_upgraded_cluster() {
+        let op = Box::new(muster_core::rollout::VersionOp::Remove);
+        let kind = muster_core::plugin::PluginKind::HealthCheck;
+        let command = Command::PluginVersions { kind, name: "ping".into(), op };
+        let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
+        for command in [command, Command::Audited(Box::new(audited))] {
+            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }
 

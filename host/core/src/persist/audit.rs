@@ -220,6 +220,8 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
         row.values().for_each(|value| collect(String::new(), value, &mut all));
     }
     if matches!(row, Some(Row::Plugin(_))) {
+        // The remembered versions only repeat the other fields.
+        all.retain(|path, _| !path.starts_with("known"));
         return all.into_iter().map(|(path, value)| (plugin_field(path), value)).collect();
     }
     all

@@ -43,7 +43,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
-use crate::rollout::{DesiredPlugin, PluginOp};
+use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
 use crate::time::Millis;
@@ -492,6 +492,15 @@ pub enum Command {
     AccessKeepingRoles(Box<AccessCommand>),
     /// Updates the check records of persistent instances, skipping removed ones.
     RecordChecks(Vec<CheckUpdate>),
+    /// Changes the versions of a plugin.
+    PluginVersions {
+        /// Plugin kind.
+        kind: PluginKind,
+        /// Plugin name.
+        name: String,
+        /// The operation.
+        op: Box<VersionOp>,
+    },
 }
 
 /// The command level of this release.
@@ -633,7 +642,12 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }
         Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
-        Command::Plugin { kind, name, op } => naming::update_plugin(rows, (*kind, name), op)?,
+        Command::Plugin { kind, name, op } => {
+            naming::update_plugin(rows, (*kind, name), |row| rollout::apply_op(row, op))?
+        }
+        Command::PluginVersions { kind, name, op } => {
+            naming::update_plugin(rows, (*kind, name), |row| rollout::apply_version_op(row, op))?
+        }
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
         Command::Config(edit) => return config::edit(rows, edit, Origin::Local),
         Command::ImportConfig(import) => return config::import(rows, import),

@@ -7,7 +7,7 @@ use super::{
 use crate::ids::ServiceKey;
 use crate::instance::{Metadata, Overlay};
 use crate::plugin::PluginKind;
-use crate::rollout::{self, PluginOp};
+use crate::rollout::DesiredPlugin;
 use crate::service::{Selector, ServiceMetadata};
 use std::collections::BTreeMap;
 
@@ -108,14 +108,14 @@ pub(super) fn patch_overlay<R: Rows>(
 pub(super) fn update_plugin<R: Rows>(
     rows: &R,
     (kind, name): (PluginKind, &str),
-    op: &PluginOp,
+    update: impl FnOnce(Option<&DesiredPlugin>) -> Option<DesiredPlugin>,
 ) -> Result<Vec<RowChange>, R::Error> {
     let key = RowKey::Plugin(kind, name.to_owned());
     let row = match rows.get(&key)? {
         Some(Row::Plugin(row)) => Some(row),
         _ => None,
     };
-    let new = rollout::apply_op(row.as_deref(), op);
+    let new = update(row.as_deref());
     Ok(new.map(|new| put(key, Row::Plugin(Box::new(new)))).into_iter().collect())
 }
 

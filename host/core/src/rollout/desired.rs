@@ -5,23 +5,12 @@
 
 use super::difference::{Difference, Review, merge_differences};
 use super::reason::RollbackReason;
+use super::version::{KnownVersion, PluginDigests, VersionId};
 use crate::plugin::Settings;
 use crate::scope::{Names, Scope};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Identifies a plugin version by the digests of its files.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PluginDigests {
-    /// SHA-256 of the component, in lower-case hex.
-    pub component: String,
-    /// SHA-256 of the manifest. Different grants make a different version.
-    pub manifest: String,
-    /// SHA-256 of the signatures, if there are any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signature: Option<String>,
-}
 
 /// The desired state of one plugin on all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +20,7 @@ pub struct DesiredPlugin {
     pub serial: u64,
     /// The active version. If `None`, each member uses its bundled or local one.
     pub active: Option<PluginDigests>,
-    /// Serial of the active version, or 0.
+    /// Serial of the active version, or 0 if it was adopted or restored.
     pub active_serial: u64,
     /// The previous version; `None` as in [`DesiredPlugin::active`].
     pub previous: Option<PluginDigests>,
@@ -56,6 +45,12 @@ pub struct DesiredPlugin {
     /// Differences of the most recently installed version.
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
+    /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<KnownVersion>,
+    /// Whether `active` records what the members already ran. If it is `None`, they differed.
+    #[serde(rename = "adopted", skip_serializing_if = "std::ops::Not::not")]
+    pub is_adopted: bool,
 }
 
 /// Binds a push filter to services on all members, like `[[filter]]` in a node's settings.
@@ -300,7 +295,7 @@ impl DesiredPlugin {
         self.candidate.as_mut().filter(|candidate| candidate.serial == serial)
     }
 
-    fn apply(&mut self, op: &PluginOp) {
+    pub(super) fn apply(&mut self, op: &PluginOp) {
         match op {
             PluginOp::Install { version, approved, replaces } => {
                 self.serial += 1;
@@ -391,6 +386,8 @@ impl DesiredPlugin {
         let Some(candidate) = self.candidate.take_if(may_activate) else { return };
         self.review.differences.clear();
         self.has_previous = self.active.is_some() || candidate.replaces;
+        self.set_withdrawn(&candidate.version.id(), false);
+        self.is_adopted = false;
         self.previous = self.active.replace(candidate.version);
         self.active_serial = serial;
         self.disabled = false;
@@ -408,7 +405,15 @@ impl DesiredPlugin {
         self.active_serial = 0;
         self.has_previous = false;
         self.disabled = false;
+        self.is_adopted = false;
+        self.set_withdrawn(&version.id(), true);
         Some((version, true))
+    }
+
+    fn set_withdrawn(&mut self, version: &VersionId, is_withdrawn: bool) {
+        for known in self.known.iter_mut().filter(|known| known.version.is(version)) {
+            known.is_withdrawn = is_withdrawn;
+        }
     }
 }
 
@@ -522,10 +527,12 @@ mod tests {
     }
 
     #[test]
-    fn operations_of_older_releases_write_no_review() {
+    fn operations_of_older_releases_write_no_new_fields() {
         let promote = PluginOp::Promote { serial: 1, to: Promotion::Active };
         let ops = [install("one"), promote, PluginOp::Activate { serial: 1 }, roll_back(1)];
-        assert!((0..=ops.len()).all(|count| after(&ops[..count]).review.is_empty()));
+        let is_released =
+            |row: DesiredPlugin| row.review.is_empty() && row.known.is_empty() && !row.is_adopted;
+        assert!((0..=ops.len()).all(|count| is_released(after(&ops[..count]))));
     }
 
     #[test]

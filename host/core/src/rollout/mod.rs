@@ -10,24 +10,33 @@ mod desired;
 mod difference;
 mod evidence;
 mod limits;
+mod member;
 mod novelty;
 mod reason;
 mod stats;
 mod verdict;
+mod version;
+mod version_op;
 
 pub use call::{CallEffect, CallFailure, ObservedCall, fingerprint};
 pub use desired::{
     BoundNames, CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS,
-    PluginDigests, PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
+    PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
 };
 pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
 };
 pub use evidence::{Evidence, Finding, MAX_REPETITIONS};
 pub use limits::RolloutLimits;
+pub use member::{
+    FetchPolicy, MemberStep, MemberVersions, Obstacle, PROVISIONAL_LOOKUP_DELAY, RowProposal, Trial,
+    TrialRole,
+};
 pub use reason::RollbackReason;
 pub use stats::{Certainty, RolloutStats};
 pub use verdict::published_facts;
+pub use version::{KnownVersion, PluginDigests, VersionId};
+pub use version_op::{LocalDecisions, MAX_KNOWN_VERSIONS, PausedVersion, VersionOp, apply_version_op};
 
 use crate::time::Millis;
 

@@ -29,8 +29,9 @@ use std::ops::{Range, RangeFrom};
 /// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in
 /// the history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported
 /// instances. Format 6 added check bindings, and the previous checks of services. Format 7 added roles
-/// without users, the check records of persistent instances, and more options of bindings.
-pub(crate) const FORMAT: u32 = 7;
+/// without users, the check records of persistent instances, and more options of bindings. Format 8 added the
+/// remembered versions of plugins, and their command.
+pub(crate) const FORMAT: u32 = 8;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 

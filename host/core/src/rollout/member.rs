@@ -1,0 +1,390 @@
+//! The decisions of one member about one plugin: pure functions of the row, its files and its results.
+//!
+//! The row says which version runs. A member follows it in [steps](MemberVersions::next_step), and
+//! [proposes](MemberVersions::next_proposal) its changed files and the results of its trials. It runs a file
+//! on its own authority, *provisionally*, in two cases only: the row has no version of the plugin, or the
+//! plugin is the lookup and there is no leader.
+
+use super::desired::{CandidateVersion, DesiredPlugin, PluginOp, may_activate};
+use super::difference::{Difference, merge_differences};
+use super::reason::RollbackReason;
+use super::version::{PluginDigests, VersionId};
+use super::version_op::{LocalDecisions, VersionOp};
+use crate::time::Millis;
+use std::collections::BTreeSet;
+
+/// Time without a leader after which the lookup's file runs provisionally. An election takes a few seconds.
+pub const PROVISIONAL_LOOKUP_DELAY: Millis = Millis::from_secs(30);
+
+/// The versions of one plugin on one member, and its view of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct MemberVersions {
+    /// Its id.
+    pub node: u64,
+    /// The version that it runs, unless that is bundled.
+    pub running: Option<VersionId>,
+    /// Whether the row has yet to confirm `running`.
+    pub is_provisional: bool,
+    /// The version that `running` replaced, which is `Some(None)` if that is bundled.
+    pub previous: Option<Option<VersionId>>,
+    /// Its decisions under 0.7.0, until the row has them.
+    pub inherited: Option<LocalDecisions>,
+    /// The stored files that its trust policy accepts, which include `file`. Oldest first.
+    pub stored: Vec<PluginDigests>,
+    /// The files that it could not get from the other members.
+    pub unavailable: BTreeSet<PluginDigests>,
+    /// The trusted file in its plugin directory.
+    pub file: Option<PluginDigests>,
+    /// The file for which it last had nothing more to do.
+    pub handled_file: Option<PluginDigests>,
+    /// The version that it is preparing, comparing or supervising.
+    pub trial: Option<Trial>,
+    /// The operation with which it has rejected a version.
+    pub refusal: Option<PluginOp>,
+    /// The versions that it has failed to activate, without consequences for the other members.
+    pub failed: BTreeSet<VersionId>,
+    /// Whether a bundled version exists.
+    pub is_bundled: bool,
+    /// Whether a first version has to be compared with the bundled one.
+    pub compares_with_bundled: bool,
+    /// Whether the plugin is the lookup in use.
+    pub is_lookup: bool,
+    /// The files that it takes from other members.
+    pub fetches: FetchPolicy,
+    /// Whether the row has been current at some time since the start. Before, it may be older than `running`.
+    pub is_current: bool,
+    /// Whether all voters can apply a [`VersionOp`].
+    pub is_upgraded: bool,
+    /// The time since it last had a leader, if it has none.
+    pub leaderless_for: Option<Millis>,
+    /// Whether a copy of the candidate's files to all members would have arrived by now.
+    pub has_awaited_files: bool,
+    /// The live voters, if it is the leader.
+    pub voters: BTreeSet<u64>,
+}
+
+/// The files that a member's trust policy may accept from other members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FetchPolicy {
+    /// None.
+    #[default]
+    Nothing,
+    /// Those with a signature.
+    Signed,
+    /// All.
+    All,
+}
+
+/// A version that a member prepares, compares or supervises.
+#[derive(Clone, Debug)]
+pub struct Trial {
+    /// The version.
+    pub version: VersionId,
+    /// The reason for the trial.
+    pub role: TrialRole,
+    /// Whether it will run as soon as it is prepared, or runs on probation.
+    pub is_activated: bool,
+    /// See [`Rollout::ready`](super::Rollout::ready).
+    pub ready: Option<bool>,
+    /// Its package digest and its differences, if it is paused.
+    pub pause: Option<(String, Vec<Difference>)>,
+}
+
+/// The reason for a [`Trial`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrialRole {
+    /// The member's file, which is to run provisionally.
+    File,
+    /// The version with this serial. The member's results count for all members.
+    Candidate(u64),
+    /// The active version, with this serial. It was activated without this member.
+    CatchUp(u64),
+}
+
+/// A change that a member makes by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberStep {
+    /// Go back to the previous version.
+    Restore,
+    /// Go back to the bundled version, or to none.
+    Stop,
+    /// Record that the running version is no longer provisional.
+    Confirm,
+    /// Start a trial, instead of any other.
+    Try(VersionId, TrialRole),
+    /// Let the version of the trial run.
+    Activate,
+    /// End the trial.
+    Discard,
+    /// Record that the file is handled.
+    NoteFile,
+}
+
+/// A change of the row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RowProposal {
+    /// An operation that all supported releases can apply.
+    Rollout(PluginOp),
+    /// An operation that needs upgraded voters.
+    Version(VersionOp),
+}
+
+/// The reason why a member and the row disagree, which only an operator can remove.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// It runs the file of the lookup instead of the recorded version.
+    ProvisionalLookup,
+    /// It has no trusted files of the active version.
+    LacksActive(VersionId),
+    /// It has failed to activate the active version.
+    CannotRunActive(VersionId),
+    /// It has no trusted files of the candidate.
+    LacksCandidate(VersionId),
+    /// Its changed file waits until all voters are upgraded.
+    Upgrade,
+    /// The members ran different versions under 0.7.0.
+    Disagreement,
+}
+
+impl MemberVersions {
+    /// Returns the next step towards `row`. The caller takes it, and asks again until there is none.
+    pub fn next_step(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        if self.is_lookup && self.leaderless_for.is_some() {
+            return self.repair_lookup(row);
+        }
+        // This does not wait for the row to be current, because the first probes do not either.
+        let retreat = self.retreat(row).filter(|_| self.is_current || !self.is_lookup);
+        if retreat.is_some() || !self.is_current {
+            return retreat;
+        }
+        if self.is_provisional && self.running == row.active_id() {
+            return Some(MemberStep::Confirm);
+        }
+        self.conclude_trial(row).or_else(|| self.start_trial(row)).or_else(|| self.follow_file(row))
+    }
+
+    /// Returns the change that this member wants in `row`. The caller repeats it until it is committed.
+    pub fn next_proposal(&self, row: &DesiredPlugin) -> Option<RowProposal> {
+        if !self.is_current {
+            return None;
+        }
+        if let Some(refusal) = self.open_refusal(row) {
+            return Some(RowProposal::Rollout(refusal.1.clone()));
+        }
+        let is_possible =
+            |proposal: &RowProposal| self.is_upgraded || matches!(proposal, RowProposal::Rollout(_));
+        let own = self.own_version(row).map(RowProposal::Version).or_else(|| self.file_change(row));
+        own.filter(is_possible).or_else(|| self.vote(row).map(RowProposal::Rollout))
+    }
+
+    /// Returns the files to get from the other members.
+    pub fn files_to_fetch<'a>(&'a self, row: &'a DesiredPlugin) -> impl Iterator<Item = &'a PluginDigests> {
+        row.in_use().filter(|files| {
+            let is_needed = files.signature.is_some() || !self.has_files(&files.id());
+            self.is_current && is_needed && self.may_fetch(files) && !self.stored.contains(files)
+        })
+    }
+
+    /// Returns what keeps this member from following `row`.
+    pub fn obstacle(&self, row: &DesiredPlugin) -> Option<Obstacle> {
+        let is_replacing = self.previous.is_some() || self.running.iter().any(|own| row.excludes(own));
+        if self.is_lookup && self.is_provisional && is_replacing && self.running != row.active_id() {
+            return Some(Obstacle::ProvisionalLookup);
+        }
+        let is_other = |files: &&PluginDigests| self.is_current && self.running != Some(files.id());
+        if let Some(active) = row.active.as_ref().filter(is_other) {
+            if self.lacks(active) {
+                return Some(Obstacle::LacksActive(active.id()));
+            }
+            if self.failed.contains(&active.id()) {
+                return Some(Obstacle::CannotRunActive(active.id()));
+            }
+        }
+        if let Some(candidate) = row.candidate_files().filter(is_other).filter(|files| self.lacks(files)) {
+            return Some(Obstacle::LacksCandidate(candidate.id()));
+        }
+        let has_new_file = self.file.as_ref().filter(is_other).is_some() && self.file_change(row).is_some();
+        if has_new_file && !self.is_upgraded {
+            return Some(Obstacle::Upgrade);
+        }
+        (row.is_adopted && row.active.is_none()).then_some(Obstacle::Disagreement)
+    }
+
+    /// Runs the file of the lookup if the recorded version may be what prevents a quorum.
+    fn repair_lookup(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let file = self.file.as_ref().filter(|_| self.leaderless_for >= Some(PROVISIONAL_LOOKUP_DELAY))?.id();
+        // A file that was left behind is no repair. The previous version may be one.
+        let is_leftover = self.file == self.handled_file && !row.names(&file);
+        let is_tried =
+            self.trial.as_ref().is_some_and(|trial| trial.role == TrialRole::File && trial.version == file);
+        let is_new = self.running.as_ref() != Some(&file) && !is_tried && !self.failed.contains(&file);
+        (is_new && !is_leftover).then_some(MemberStep::Try(file, TrialRole::File))
+    }
+
+    /// Leaves a version that must not run. One that is merely outdated runs until its successor can.
+    fn retreat(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let running = self.running.as_ref()?;
+        let is_withdrawn = row.has_withdrawn(running);
+        let can_restore = self.previous.as_ref().is_some_and(|previous| {
+            let is_usable = |version: &VersionId| self.has_files(version) && !row.has_withdrawn(version);
+            (row.active.is_none() || *previous == row.active_id()) && previous.iter().all(is_usable)
+        });
+        if is_withdrawn && can_restore && !self.is_provisional {
+            return Some(MemberStep::Restore);
+        }
+        // A member cannot do without its lookup. It keeps that until another version has passed its trial.
+        let must_stop = is_withdrawn || (self.is_provisional && row.excludes(running));
+        (must_stop && !self.is_lookup).then_some(MemberStep::Stop)
+    }
+
+    /// Activates or discards the version of the trial, once the row has decided on it.
+    fn conclude_trial(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let trial = self.trial.as_ref().filter(|trial| self.running.as_ref() != Some(&trial.version))?;
+        let is_active = row.active.iter().any(|active| active.is(&trial.version));
+        let is_wanted = match trial.role {
+            TrialRole::File => !row.excludes(&trial.version),
+            TrialRole::CatchUp(_) => is_active,
+            TrialRole::Candidate(serial) if is_active && row.active_serial == serial => {
+                return (!trial.is_activated).then_some(MemberStep::Activate);
+            }
+            TrialRole::Candidate(serial) => row.candidate.iter().any(|candidate| candidate.serial == serial),
+        };
+        (!is_wanted).then_some(MemberStep::Discard)
+    }
+
+    /// Starts the trial of the active version, or else of the candidate, which is compared with that.
+    fn start_trial(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let (version, role) = match self.awaited_active(row) {
+            Some(active) => (active, TrialRole::CatchUp(row.active_serial)),
+            None => {
+                let candidate = row.candidate.as_ref().filter(|_| self.open_refusal(row).is_none())?;
+                (candidate.version.id(), TrialRole::Candidate(candidate.serial))
+            }
+        };
+        let is_started = self.running.as_ref() == Some(&version)
+            || self.trial.as_ref().is_some_and(|trial| trial.version == version);
+        (!is_started && self.has_files(&version)).then_some(MemberStep::Try(version, role))
+    }
+
+    /// Returns the active version, if this member does not run it yet and can expect to.
+    fn awaited_active(&self, row: &DesiredPlugin) -> Option<VersionId> {
+        let active = row.active.as_ref().filter(|active| !self.lacks(active))?.id();
+        let is_refused = self.open_refusal(row).is_some_and(|(serial, _)| serial == row.active_serial);
+        // The row must first learn whether the members agree.
+        let keeps_own = self.inherited.is_some() && row.is_adopted;
+        let is_given_up = is_refused || keeps_own || self.failed.contains(&active);
+        (self.running.as_ref() != Some(&active) && !is_given_up).then_some(active)
+    }
+
+    fn follow_file(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let file = self.file.as_ref()?.id();
+        if self.is_first(row, &file) && !self.failed.contains(&file) {
+            return self.trial.is_none().then_some(MemberStep::Try(file, TrialRole::File));
+        }
+        let is_handled = self.inherited.is_none() && self.file_change(row).is_none();
+        (is_handled && self.file != self.handled_file).then_some(MemberStep::NoteFile)
+    }
+
+    /// Returns whether `file` would be the first version, which there is nothing to compare with.
+    fn is_first(&self, row: &DesiredPlugin, file: &VersionId) -> bool {
+        let is_left_from_before = self.inherited.is_some() && self.file == self.handled_file;
+        let has_version =
+            self.running.is_some() || self.compares_with_bundled || row.in_use().next().is_some();
+        !has_version && !row.excludes(file) && !is_left_from_before
+    }
+
+    /// Returns the operation that tells the row what this member runs on its own authority.
+    fn own_version(&self, row: &DesiredPlugin) -> Option<VersionOp> {
+        if let Some(inherited) = &self.inherited {
+            return Some(VersionOp::Inherit(Box::new(inherited.clone())));
+        }
+        let running =
+            self.running.as_ref().filter(|running| row.active.is_none() && !row.excludes(running))?;
+        let version = self.stored.iter().rfind(|files| files.is(running))?.clone();
+        Some(VersionOp::Adopt { version, replaces: self.is_bundled })
+    }
+
+    /// Returns what a change of the file asks for.
+    fn file_change(&self, row: &DesiredPlugin) -> Option<RowProposal> {
+        let file = self.file.as_ref().filter(|_| self.file != self.handled_file)?;
+        let id = file.id();
+        if let Some(serial) = self.overwritten_rollout(row, &id) {
+            let reason = RollbackReason::Operator.to_string();
+            return Some(RowProposal::Rollout(PluginOp::RollBack { serial, by: None, reason }));
+        }
+        let is_resigned = self.handled_file.as_ref().is_some_and(|handled| handled.is(&id));
+        let is_new = !row.knows(&id) && !is_resigned && !self.is_first(row, &id);
+        let replaces = self.running.is_some() || self.is_bundled;
+        (is_new || row.lacks_signature(file))
+            .then(|| RowProposal::Version(VersionOp::Offer { version: file.clone(), replaces }))
+    }
+
+    /// Returns the serial of the rollout that an operator stops by copying the old version, `file`, back.
+    fn overwritten_rollout(&self, row: &DesiredPlugin, file: &VersionId) -> Option<u64> {
+        let overwritten = self.handled_file.as_ref()?.id();
+        let is_on_probation =
+            self.trial.as_ref().is_some_and(|trial| self.running.as_ref() == Some(&trial.version));
+        let (old, new, serial) = match &row.candidate {
+            Some(candidate) => (row.active.as_ref()?, &candidate.version, candidate.serial),
+            None if is_on_probation => (row.previous.as_ref()?, row.active.as_ref()?, row.active_serial),
+            None => return None,
+        };
+        (old.is(file) && new.is(&overwritten) && *file != overwritten).then_some(serial)
+    }
+
+    /// Returns this member's result for the candidate, or the leader's activation.
+    fn vote(&self, row: &DesiredPlugin) -> Option<PluginOp> {
+        let candidate = row.candidate.as_ref()?;
+        let serial = candidate.serial;
+        let node = self.node;
+        let trial = self.trial.as_ref().filter(|trial| trial.role == TrialRole::Candidate(serial));
+        if let Some((approved, differences)) = trial.and_then(|trial| trial.pause.clone())
+            && merge_differences(&mut row.review.differences.clone(), &differences)
+            && !row.review.accepted
+        {
+            return Some(PluginOp::Pause { serial, node, differences, approved });
+        }
+        if row.review.is_paused() {
+            return None;
+        }
+        match trial.map_or_else(|| self.vote_without_trial(row, candidate), |trial| trial.ready) {
+            Some(exercised) if candidate.ready.get(&node) != Some(&exercised) => {
+                Some(PluginOp::Ready { serial, node, exercised })
+            }
+            _ => may_activate(candidate, &self.voters).then_some(PluginOp::Activate { serial }),
+        }
+    }
+
+    /// A member that runs the candidate agrees. One without its files does not hold it back.
+    fn vote_without_trial(&self, row: &DesiredPlugin, candidate: &CandidateVersion) -> Option<bool> {
+        if self.running == Some(candidate.version.id()) {
+            return self.awaited_active(row).is_none().then_some(true);
+        }
+        (self.has_awaited_files && self.lacks(&candidate.version)).then_some(false)
+    }
+
+    /// Returns the refusal and the serial of its version, while it would still change the row.
+    fn open_refusal(&self, row: &DesiredPlugin) -> Option<(u64, &PluginOp)> {
+        let refusal = self.refusal.as_ref()?;
+        let serial = match refusal {
+            PluginOp::RollBack { serial, .. } => *serial,
+            PluginOp::Pause { serial, .. } if *serial == row.serial && row.review.is_empty() => *serial,
+            _ => return None,
+        };
+        let is_candidate = row.candidate.iter().any(|candidate| candidate.serial == serial);
+        (is_candidate || (row.active_serial == serial && row.has_previous)).then_some((serial, refusal))
+    }
+
+    fn has_files(&self, version: &VersionId) -> bool {
+        self.stored.iter().any(|files| files.is(version))
+    }
+
+    fn may_fetch(&self, files: &PluginDigests) -> bool {
+        self.fetches == FetchPolicy::All || (self.fetches == FetchPolicy::Signed && files.signature.is_some())
+    }
+
+    /// Returns whether this member has no files of a version, and cannot expect any from the others.
+    fn lacks(&self, files: &PluginDigests) -> bool {
+        !self.has_files(&files.id()) && (!self.may_fetch(files) || self.unavailable.contains(files))
+    }
+}

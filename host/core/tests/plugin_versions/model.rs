@@ -1,0 +1,389 @@
+//! Members that take their steps as the rollout task does, and a log that they apply with a delay.
+
+use muster_core::Millis;
+use muster_core::rollout::{
+    DesiredPlugin, Difference, FetchPolicy, LocalDecisions, MemberStep, MemberVersions, PluginDigests,
+    PluginOp, RowProposal, Trial, TrialRole, VersionId, VersionOp, apply_op, apply_version_op,
+};
+use std::collections::BTreeSet;
+
+/// The number of versions in accidents.
+const VERSIONS: usize = 8;
+/// The version whose results differ, which only the first member can see.
+pub(crate) const DIFFERING: u64 = 6;
+/// The version that no member can compile.
+const INVALID: u64 = 7;
+const ROUND_TIME: Millis = Millis::from_secs(4);
+
+/// Returns the files of a version. The signature 0 is none.
+pub(crate) fn files(number: u64, signature: u64) -> PluginDigests {
+    let signature = (signature > 0).then(|| signature.to_string());
+    PluginDigests { component: number.to_string(), manifest: "m".into(), signature }
+}
+
+fn number(version: &VersionId) -> u64 {
+    version.component.parse().unwrap()
+}
+
+pub(crate) fn differences() -> Vec<Difference> {
+    Difference::lookup(&BTreeSet::new(), &BTreeSet::from(["127.0.0.2:1".to_owned()])).into_iter().collect()
+}
+
+pub(crate) fn roll_back(serial: u64) -> PluginOp {
+    PluginOp::RollBack { serial, by: None, reason: String::new() }
+}
+
+#[derive(Default)]
+pub(crate) struct Member {
+    pub(crate) state: MemberVersions,
+    pub(crate) is_connected: bool,
+    /// The index of its row in the log.
+    applied: usize,
+    /// A proposal that may be committed much later.
+    in_flight: Option<RowProposal>,
+    /// The versions that its directory has ever had.
+    copied: BTreeSet<VersionId>,
+}
+
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Member>,
+    /// If set, the only version of the lookup that finds members.
+    pub(crate) fix: Option<PluginDigests>,
+    log: Vec<DesiredPlugin>,
+    is_upgraded: bool,
+    /// The versions whose differences were reported and not accepted since, according to the operations.
+    unaccepted: BTreeSet<VersionId>,
+    random: u64,
+}
+
+impl Cluster {
+    pub(crate) fn new(size: usize, fetches: FetchPolicy, is_lookup: bool) -> Self {
+        let member = |node| Member {
+            state: MemberVersions { node, fetches, is_lookup, ..MemberVersions::default() },
+            is_connected: true,
+            ..Member::default()
+        };
+        Self {
+            members: (0..size as u64).map(member).collect(),
+            fix: None,
+            log: vec![DesiredPlugin::default()],
+            is_upgraded: true,
+            unaccepted: BTreeSet::new(),
+            random: 0,
+        }
+    }
+
+    /// Returns one to five members, which in a third of the seeds are being upgraded from 0.7.0.
+    pub(crate) fn generate(seed: u64, is_lookup: bool) -> Self {
+        let fetches = [FetchPolicy::Nothing, FetchPolicy::Signed, FetchPolicy::All][(seed / 5 % 3) as usize];
+        let mut cluster = Self { random: seed, ..Self::new(1 + (seed % 5) as usize, fetches, is_lookup) };
+        cluster.is_upgraded = cluster.random(3) > 0;
+        for member in 0..cluster.members.len() {
+            if cluster.is_upgraded {
+                cluster.copy(member, files(0, 0));
+                cluster.restart(member, true);
+                continue;
+            }
+            let active = files(u64::from(cluster.random(5) == 0), 0);
+            let file = files(cluster.random(2) as u64, 0);
+            let decisions =
+                LocalDecisions { active: Some(active), file: Some(file.clone()), ..Default::default() };
+            cluster.inherit(member, decisions, file);
+        }
+        cluster
+    }
+
+    /// Returns a number below `bound` (SplitMix64).
+    pub(crate) fn random(&mut self, bound: usize) -> usize {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed ^ (mixed >> 31)) % bound as u64) as usize
+    }
+
+    pub(crate) fn row(&self) -> &DesiredPlugin {
+        self.log.last().unwrap()
+    }
+
+    pub(crate) fn running(&self) -> Vec<Option<u64>> {
+        self.members.iter().map(|member| member.state.running.as_ref().map(number)).collect()
+    }
+
+    fn finds_members(&self, version: Option<&VersionId>) -> bool {
+        self.fix.as_ref().is_none_or(|fix| version.is_some_and(|version| fix.is(version)))
+    }
+
+    /// Returns the members that reach each other, if they are a majority.
+    fn quorum(&self) -> BTreeSet<u64> {
+        let is_up =
+            |member: &&Member| member.is_connected && self.finds_members(member.state.running.as_ref());
+        let up: BTreeSet<_> = self.members.iter().filter(is_up).map(|member| member.state.node).collect();
+        if 2 * up.len() > self.members.len() { up } else { BTreeSet::new() }
+    }
+
+    pub(crate) fn has_quorum(&self) -> bool {
+        !self.quorum().is_empty()
+    }
+
+    pub(crate) fn inherit(&mut self, index: usize, decisions: LocalDecisions, file: PluginDigests) {
+        self.copy(index, decisions.active.clone().unwrap());
+        self.copy(index, file);
+        let state = &mut self.members[index].state;
+        state.running = decisions.active.as_ref().map(PluginDigests::id);
+        state.handled_file.clone_from(&decisions.file);
+        state.inherited = Some(decisions);
+    }
+
+    pub(crate) fn copy(&mut self, index: usize, file: PluginDigests) {
+        let Member { state, copied, .. } = &mut self.members[index];
+        copied.insert(file.id());
+        state.stored.retain(|stored| *stored != file);
+        state.stored.push(file.clone());
+        state.file = Some(file);
+    }
+
+    pub(crate) fn copy_to_all(&mut self, number: u64) {
+        (0..self.members.len()).for_each(|member| self.copy(member, files(number, 0)));
+        self.settle();
+    }
+
+    /// Restarts a member after a crash, which may lose the last entries that it had applied.
+    pub(crate) fn restart(&mut self, index: usize, has_new_disk: bool) {
+        let lost = self.random(3);
+        let member = &mut self.members[index];
+        let old = std::mem::take(&mut member.state);
+        let MemberVersions { node, fetches, is_lookup, file, .. } = old;
+        member.state = MemberVersions { node, fetches, is_lookup, file: file.clone(), ..Default::default() };
+        member.applied = if has_new_disk { 0 } else { member.applied.saturating_sub(lost) };
+        let state = &mut member.state;
+        state.stored.extend(file.clone());
+        if !has_new_disk {
+            state.running = old.running;
+            state.is_provisional = old.is_provisional;
+            state.previous = old.previous;
+            state.inherited = old.inherited;
+            state.stored = old.stored;
+            state.handled_file = old.handled_file;
+        }
+        let is_open = state.running.is_none() || (is_lookup && state.is_provisional);
+        if let Some(file) = file.filter(|file| is_open && number(&file.id()) != INVALID)
+            && (is_lookup || state.handled_file.as_ref() != Some(&file))
+        {
+            state.running = Some(file.id());
+            state.is_provisional = true;
+        }
+    }
+
+    pub(crate) fn accident(&mut self) {
+        let member = self.random(self.members.len());
+        let version = files(self.random(VERSIONS) as u64, self.random(3) as u64);
+        let DesiredPlugin { serial, active_serial, .. } = *self.row();
+        let has_quorum = self.quorum().contains(&(member as u64));
+        match self.random(24) {
+            0..=2 => self.copy(member, version),
+            3 | 4 => (0..self.members.len()).for_each(|member| self.copy(member, version.clone())),
+            5 | 6 => self.restart(member, false),
+            7 => self.restart(member, true),
+            8 => self.members[member].is_connected = false,
+            9..=12 => self.members[member].is_connected = true,
+            13 => self.is_upgraded = true,
+            _ if !has_quorum => {}
+            14 => self.commit(&RowProposal::Rollout(PluginOp::Accept { serial })),
+            15 => self.commit(&RowProposal::Rollout(roll_back(serial))),
+            16 => self.commit(&RowProposal::Rollout(roll_back(active_serial))),
+            17 | 18 if may_install(&self.members[member].state, &version) => {
+                self.members[member].state.stored.push(version.clone());
+                let proposal = if self.is_upgraded {
+                    RowProposal::Version(VersionOp::Install { version, approved: None, replaces: true })
+                } else {
+                    RowProposal::Rollout(PluginOp::Install { version, approved: None, replaces: true })
+                };
+                self.commit(&proposal);
+            }
+            19 if self.is_upgraded && !self.members[0].state.is_lookup && self.random(4) == 0 => {
+                self.commit(&RowProposal::Version(VersionOp::Remove));
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn commit(&mut self, proposal: &RowProposal) {
+        let row = self.row().clone();
+        let new = match proposal {
+            RowProposal::Rollout(op) => apply_op(Some(&row), op),
+            RowProposal::Version(op) => {
+                assert!(self.is_upgraded, "{op:?} would not be understood");
+                apply_version_op(Some(&row), op)
+            }
+        };
+        let Some(new) = new else { return };
+        let candidate = new.candidate_files().map(PluginDigests::id);
+        match proposal {
+            RowProposal::Rollout(PluginOp::Pause { .. }) if !new.review.accepted => {
+                self.unaccepted.extend(candidate)
+            }
+            RowProposal::Rollout(PluginOp::Accept { .. } | PluginOp::Install { .. })
+            | RowProposal::Version(VersionOp::Install { .. })
+                if !new.review.is_paused() =>
+            {
+                self.unaccepted.retain(|version| Some(version) != candidate.as_ref());
+            }
+            RowProposal::Rollout(PluginOp::Activate { .. }) => {
+                assert!(!self.unaccepted.contains(&new.active_id().unwrap()), "no accept: {row:#?}");
+            }
+            _ => {}
+        }
+        self.log.push(new);
+    }
+
+    /// Ends all partitions and the upgrade, and settles.
+    pub(crate) fn heal(&mut self) {
+        self.is_upgraded = true;
+        self.members.iter_mut().for_each(|member| member.is_connected = true);
+        self.settle();
+    }
+
+    /// Runs all members until nothing changes any more.
+    pub(crate) fn settle(&mut self) {
+        let mut quiet_rounds = 0;
+        for _ in 0..200 {
+            let before = (self.log.len(), self.running());
+            (0..self.members.len()).for_each(|member| self.run(member));
+            let is_idle =
+                |member: &Member| member.in_flight.is_none() || member.state.leaderless_for.is_some();
+            let is_quiet = before == (self.log.len(), self.running()) && self.members.iter().all(is_idle);
+            quiet_rounds = if is_quiet { quiet_rounds + 1 } else { 0 };
+            if quiet_rounds > 12 {
+                return;
+            }
+        }
+        let proposals: Vec<_> = self.members.iter().map(|member| &member.in_flight).collect();
+        panic!("unchanged inputs do not end the proposals {proposals:#?} for {:#?}", self.row());
+    }
+
+    /// Lets one member commit its proposal, follow the row, and get one result.
+    pub(crate) fn run(&mut self, index: usize) {
+        let quorum = self.quorum();
+        let has_leader = quorum.contains(&(index as u64));
+        if has_leader && let Some(proposal) = self.members[index].in_flight.take() {
+            self.commit(&proposal);
+            if matches!(proposal, RowProposal::Version(VersionOp::Inherit(_))) {
+                self.members[index].state.inherited = None;
+            }
+        }
+        let member = &mut self.members[index];
+        member.applied = if has_leader { self.log.len() - 1 } else { member.applied };
+        let row = self.log[member.applied].clone();
+        let state = &mut member.state;
+        state.is_current |= has_leader;
+        state.is_upgraded = self.is_upgraded;
+        state.has_awaited_files = true;
+        state.leaderless_for = (!has_leader).then(|| state.leaderless_for.unwrap_or_default() + ROUND_TIME);
+        state.voters = if quorum.first() == Some(&state.node) { quorum.clone() } else { BTreeSet::new() };
+
+        self.follow(index, &row);
+        self.fetch(index, &row, &quorum);
+        self.continue_trial(index, &row);
+        self.follow(index, &row);
+        self.check(index, &row);
+        let member = &mut self.members[index];
+        member.in_flight = member.in_flight.take().or_else(|| member.state.next_proposal(&row));
+    }
+
+    fn follow(&mut self, index: usize, row: &DesiredPlugin) {
+        let state = &mut self.members[index].state;
+        for _ in 0..8 {
+            let Some(step) = state.next_step(row) else { return };
+            match step {
+                MemberStep::Restore | MemberStep::Stop => {
+                    state.running = state.previous.take().flatten().filter(|_| step == MemberStep::Restore);
+                    state.is_provisional = false;
+                    state.trial = None;
+                }
+                MemberStep::Confirm => state.is_provisional = false,
+                MemberStep::Try(version, role) => {
+                    assert!(state.stored.iter().any(|files| files.is(&version)));
+                    let is_activated = !matches!(role, TrialRole::Candidate(_));
+                    state.trial = Some(Trial { version, role, is_activated, ready: None, pause: None });
+                }
+                MemberStep::Activate => state.trial.as_mut().unwrap().is_activated = true,
+                MemberStep::Discard => state.trial = None,
+                MemberStep::NoteFile => state.handled_file.clone_from(&state.file),
+            }
+        }
+        panic!("the steps do not end: {state:#?} {row:#?}");
+    }
+
+    fn fetch(&mut self, index: usize, row: &DesiredPlugin, quorum: &BTreeSet<u64>) {
+        let wanted: Vec<_> = self.members[index].state.files_to_fetch(row).cloned().collect();
+        for files in wanted {
+            let has_files = |node: &u64| self.members[*node as usize].state.stored.contains(&files);
+            let is_available = quorum.contains(&(index as u64)) && quorum.iter().any(has_files);
+            let state = &mut self.members[index].state;
+            if is_available {
+                state.stored.push(files);
+            } else {
+                state.unavailable.insert(files);
+            }
+        }
+    }
+
+    fn continue_trial(&mut self, index: usize, row: &DesiredPlugin) {
+        let Some(mut trial) = self.members[index].state.trial.take() else { return };
+        let finds_members = self.finds_members(Some(&trial.version));
+        let state = &mut self.members[index].state;
+        if state.running.as_ref() == Some(&trial.version) {
+            // Its probation ends.
+            return;
+        }
+        let is_refused = number(&trial.version) == INVALID || (state.is_provisional && !finds_members);
+        let differs = index == 0
+            && number(&trial.version) == DIFFERING
+            && state.running.is_some()
+            && !row.review.accepted;
+        match trial.role {
+            TrialRole::Candidate(serial) if is_refused => state.refusal = Some(roll_back(serial)),
+            _ if is_refused => _ = state.failed.insert(trial.version),
+            TrialRole::Candidate(serial) | TrialRole::CatchUp(serial)
+                if differs
+                    && trial.is_activated
+                    && serial > 0
+                    && serial == row.serial
+                    && row.has_previous =>
+            {
+                let (differences, approved) = (differences(), String::new());
+                state.refusal = Some(PluginOp::Pause { serial, node: state.node, differences, approved });
+            }
+            _ if trial.is_activated => {
+                if !state.is_provisional {
+                    state.previous = state.running.take().map(Some);
+                }
+                state.running = Some(trial.version.clone());
+                state.is_provisional = trial.role == TrialRole::File;
+                state.trial = Some(trial);
+            }
+            _ => {
+                trial.pause = differs.then(|| (String::new(), differences()));
+                trial.ready = (!differs).then_some(true);
+                state.trial = Some(trial);
+            }
+        }
+    }
+
+    fn check(&self, index: usize, row: &DesiredPlugin) {
+        let Member { state, copied, .. } = &self.members[index];
+        let Some(running) = &state.running else { return };
+        let is_signed = state.stored.iter().any(|files| files.is(running) && files.signature.is_some());
+        let may_travel =
+            state.fetches == FetchPolicy::All || (state.fetches == FetchPolicy::Signed && is_signed);
+        assert!(may_travel || copied.contains(running), "foreign unsigned code runs: {state:#?}");
+        let is_forbidden = row.has_withdrawn(running) || (state.is_provisional && row.excludes(running));
+        assert!(state.is_lookup || !is_forbidden, "{state:#?} {row:#?}");
+    }
+}
+
+/// Returns whether a member's trust policy accepts `version` over the API.
+fn may_install(state: &MemberVersions, version: &PluginDigests) -> bool {
+    let is_trusted = state.fetches == FetchPolicy::Signed && version.signature.is_some();
+    is_trusted || state.fetches == FetchPolicy::All || state.file.as_ref() == Some(version)
+}
