@@ -30,6 +30,7 @@ pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Fa
         for skipped in &selection.skipped {
             warn(format!("the node will skip this file: {}", skipped.error));
         }
+        selection.notices().for_each(|notice| warn(format!("the node {notice}")));
         selection.components
     } else {
         plugins::bundled().map_err(Failure::failed)?

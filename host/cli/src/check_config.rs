@@ -81,7 +81,7 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
     // Compile without a cache: this command must not write to the node's.
     let options = PluginHostOptions { cache_dir: None, ..plugins::host_options(settings) };
     let Some(host) = findings.record(PluginHost::new(options)) else { return };
-    let Some(PluginSelection { components, skipped: skipped_files, .. }) =
+    let Some(PluginSelection { components, skipped: skipped_files, lookup_file, .. }) =
         findings.record(PluginSelection::from_settings(settings))
     else {
         return;
@@ -101,5 +101,16 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
     let warnings =
         findings.record(muster_server::node::prepare_validators(&host, &settings.validators).await);
     findings.warnings.extend(warnings.into_iter().flatten());
-    findings.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
+    let source = |granted| PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848);
+    match (source(granted).await, lookup_file) {
+        (Err(error), Some(file)) => {
+            findings
+                .warnings
+                .push(format!("the node will use the file in plugins.directory, because of: {error}"));
+            if let Some(granted) = findings.record(muster_lookup::load_file(&host, file).await) {
+                findings.record(source(granted).await);
+            }
+        }
+        (source, _) => drop(findings.record(source)),
+    }
 }

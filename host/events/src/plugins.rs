@@ -3,7 +3,7 @@
 use muster_core::Millis;
 use muster_core::events::{Event, EventKind, PluginEvent, Reason, Subject};
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{DesiredPlugin, PluginDigests};
+use muster_core::rollout::{DesiredPlugin, PluginDigests, VersionId};
 use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ struct PluginState {
     /// The stage of the candidate on this node.
     stage: Option<&'static str>,
     /// The latest candidate that this node compiled, and its version string.
-    compiled: Option<(PluginDigests, String)>,
+    compiled: Option<(VersionId, String)>,
 }
 
 impl PluginTracker {
@@ -47,7 +47,7 @@ impl PluginTracker {
             let milestones = milestones(&state.row, row);
             let changed = milestones.is_empty().then_some((EventKind::PluginChanged, None, None));
             for (event, digests, reason) in milestones.into_iter().chain(changed) {
-                let version = digests.and_then(|digests| state.version(digests)).map(str::to_owned);
+                let version = digests.and_then(|digests| state.version(&digests.id())).map(str::to_owned);
                 let subject = PluginEvent { kind: *kind, name: name.clone(), version, reason };
                 events.push(Event { at, kind: event, subject: Subject::Plugin(Box::new(subject)) });
             }
@@ -59,7 +59,7 @@ impl PluginTracker {
 }
 
 impl PluginState {
-    fn version(&self, digests: &PluginDigests) -> Option<&str> {
+    fn version(&self, digests: &VersionId) -> Option<&str> {
         self.compiled
             .as_ref()
             .filter(|(compiled, _)| compiled == digests)

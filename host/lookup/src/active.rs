@@ -1,10 +1,12 @@
 //! The lookup in use, as rollouts see it.
 
-use crate::plugin::LookupInput;
+use crate::change::member_change;
+use crate::plugin::{LookupInput, validate_settings};
 use arc_swap::ArcSwapOption;
+use muster_cluster::MemberList;
 use muster_rollout::ActiveTrials;
 use muster_settings::LookupSettings;
-use muster_wasm::LookupCall;
+use muster_wasm::{LookupCall, PluginVersion};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -43,6 +45,24 @@ impl ActiveLookup {
     pub fn refresh(&self, name: &str) {
         if self.input(name).is_some() {
             self.version_changed.notify_one();
+        }
+    }
+
+    /// Checks that another version of the lookup in use lists every connected member.
+    ///
+    /// # Errors
+    /// Returns the reason, for the log.
+    pub async fn check_version(&self, version: &PluginVersion, members: &MemberList) -> Result<(), String> {
+        let input = self.input(&version.descriptor().name).ok_or("another lookup is in use")?;
+        validate_settings(&input.kind, version, &input.call.settings)
+            .await
+            .map_err(|error| error.to_string())?;
+        let (found, lacks_ipv6) = input.list(version).await.map_err(|error| error.to_string())?;
+        let omitted = member_change(members, &found, lacks_ipv6).dropped_up;
+        match (found.is_empty(), omitted.is_empty()) {
+            (true, _) => Err("it finds no members".into()),
+            (false, false) => Err(format!("it omits {}", omitted.join(", "))),
+            (false, true) => Ok(()),
         }
     }
 

@@ -4,8 +4,8 @@ use crate::active::ActiveLookup;
 use crate::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use crate::{LookupSchedule, MemberSource, SwitchError};
 use muster_core::plugin::PluginKind;
-use muster_rollout::plugins::{PluginComponent, PluginsError};
-use muster_rollout::{PluginPackage, PluginSelection, RolloutHandle, RolloutRequest};
+use muster_rollout::plugins::{self, PluginComponent, PluginsError};
+use muster_rollout::{PluginPackage, PluginSelection, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{STANDALONE, Settings};
 use muster_trust::sha256;
@@ -83,6 +83,19 @@ impl PluginSourceFactory {
         Self { node, rollouts, active, secrets, replaced: None, new_file: None, new_input: None }
     }
 
+    /// Activates `component`, and validates the settings with it.
+    async fn source(
+        &mut self,
+        component: PluginComponent,
+        settings: &Settings,
+        secrets: &SecretStore,
+    ) -> Result<PluginSource, SwitchError> {
+        let granted = LookupGrants::from_components(std::slice::from_ref(&component), &settings.lookup.kind);
+        self.activate(component).await?;
+        let LookupNode { host, address, port, .. } = &self.node;
+        Ok(PluginSource::new(host, secrets, settings, granted, address, *port).await?)
+    }
+
     /// Makes `component` the active version, unless it already is with the same grants.
     async fn activate(&mut self, component: PluginComponent) -> Result<(), PluginsError> {
         let PluginComponent { origin, wasm, mut manifest } = component;
@@ -102,7 +115,8 @@ impl PluginSourceFactory {
         let prepared = self.node.host.prepare(wasm, manifest).await;
         let version = prepared.map_err(|source| PluginsError::Load { path: origin, source })?;
         version.set_disabled(is_quarantined);
-        self.replaced = self.node.host.activate(&version);
+        let replaced = self.node.host.activate(&version);
+        self.replaced = self.replaced.take().or(replaced);
         Ok(())
     }
 }
@@ -111,7 +125,7 @@ impl SourceFactory for PluginSourceFactory {
     type Source = PluginSource;
 
     async fn create(&mut self, kind: &str) -> Result<NewSource<PluginSource>, SwitchError> {
-        let (settings, secrets, mut selection) = read_settings(self.node.file.as_deref()).await?;
+        let (settings, secrets, selection) = read_settings(self.node.file.as_deref()).await?;
         let identity = (PluginKind::MemberLookup, kind.to_owned());
         let Some(component) = selection.components.iter().find(|item| item.identity() == identity).cloned()
         else {
@@ -134,18 +148,15 @@ impl SourceFactory for PluginSourceFactory {
         if self.node.clustered && kind == STANDALONE {
             return Err(SwitchError::Standalone);
         }
-        self.new_file = selection.take_new(&identity);
-        self.activate(component).await?;
-        let granted = LookupGrants::from_components(&selection.components, kind);
-        let source = PluginSource::new(
-            &self.node.host,
-            &secrets,
-            &settings,
-            granted,
-            &self.node.address,
-            self.node.port,
-        )
-        .await?;
+        self.new_file = selection.provisional_file(&identity).cloned();
+        let source = match (self.source(component, &settings, &secrets).await, selection.lookup_file) {
+            (Err(SwitchError::Lookup(error)), Some(file)) => {
+                tracing::warn!(%error, "the recorded lookup failed; trying its file in plugins.directory");
+                self.new_file = Some(file.clone());
+                self.source(file.component, &settings, &secrets).await?
+            }
+            (source, _) => source?,
+        };
         self.new_input = Some((source.input.clone(), settings.lookup.clone()));
         Ok(NewSource { source, schedule: LookupSchedule::from(&settings.lookup) })
     }
@@ -158,15 +169,23 @@ impl SourceFactory for PluginSourceFactory {
             input.move_secrets_to(&self.secrets);
             self.active.switch(input, settings);
         }
-        if let Some(package) = self.new_file.take().filter(|_| used) {
-            let identity = package.component.identity();
-            if let Err(error) = self.rollouts.submit(identity, RolloutRequest::Adopt(Box::new(package))).await
-            {
-                tracing::error!(%error, "failed to record the new lookup; the next start reads its \
-                    file again");
-            }
+        if let Some(package) = self.new_file.take().filter(|_| used)
+            && let Err(error) = self.rollouts.record_switch(package).await
+        {
+            tracing::error!(%error, "failed to record the new lookup; the next start reads its file again");
         }
     }
+}
+
+/// Replaces the active version of a lookup with its `file` in the plugin directory, and returns its grants.
+///
+/// # Errors
+/// [`PluginsError::Load`].
+pub async fn load_file(host: &PluginHost, file: PluginPackage) -> Result<LookupGrants, PluginsError> {
+    let (_, name) = file.component.identity();
+    let components = vec![file.component];
+    let granted = LookupGrants::from_components(&components, &name);
+    plugins::load(host, components).await.map(|_| granted)
 }
 
 /// Reads the settings file and the files that it names, as a start would.

@@ -6,6 +6,7 @@
 mod active;
 mod admin;
 mod cache;
+mod change;
 mod factory;
 pub mod http;
 mod plugin;
@@ -15,7 +16,7 @@ mod switch;
 
 pub use active::ActiveLookup;
 pub use admin::LookupAdmin;
-pub use factory::{LookupNode, NewSource, PluginSourceFactory, SourceFactory};
+pub use factory::{LookupNode, NewSource, PluginSourceFactory, SourceFactory, load_file};
 use muster_cluster::MemberList;
 pub use plugin::{LookupError, LookupGrants, PluginSource};
 pub use preview::LookupPreviewer;

@@ -339,7 +339,7 @@ pub(crate) fn unknown_lookup_error(kind: &str, known: &[String]) -> LookupError 
     LookupError::Unknown { kind: kind.to_owned(), hint, available: known.join(", ") }
 }
 
-async fn validate_settings(
+pub(crate) async fn validate_settings(
     kind: &str,
     plugin: &PluginVersion,
     plugin_settings: &Settings,

@@ -1,43 +1,19 @@
 //! Tries the lookup that the settings file names, without using its result or activating its plugin.
 
+use crate::change::member_change;
 use crate::factory::{LookupNode, read_settings};
-use crate::plugin::{LookupGrants, LookupInput, member_address, unknown_lookup_error};
+use crate::plugin::{LookupGrants, LookupInput, unknown_lookup_error};
 use crate::switch::{SWITCH_TIMEOUT, SwitchError};
 use muster_api::lookup::{LookupChange, LookupPreview};
 use muster_cluster::MemberList;
-use muster_cluster::member::{Member, MemberState};
-use muster_core::plugin::{FoundMember, PluginKind};
+use muster_core::plugin::PluginKind;
 use muster_rollout::PluginSelection;
 use muster_rollout::plugins::{self, PluginComponent, PluginsError};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{STANDALONE, Settings};
 use muster_trust::sha256;
 use muster_wasm::PluginVersion;
-use std::collections::BTreeSet;
-use std::net::Ipv6Addr;
 use tokio::sync::Mutex;
-
-/// Compares `found` with the current list. IPv6 members are kept if the result may lack them.
-fn member_change(members: &MemberList, found: &[FoundMember], lacks_ipv6: bool) -> LookupChange {
-    let list = members.list().load_full();
-    let Some((this, current)) = list.split_first() else { return LookupChange::default() };
-    let is_other = |item: &&FoundMember| members.count_others(std::slice::from_ref(item)) > 0;
-    let (others, own): (Vec<_>, Vec<_>) = found.iter().partition(is_other);
-    let others: BTreeSet<_> = others.into_iter().map(|item| member_address(item, this.port)).collect();
-    let is_kept = |member: &Member| {
-        others.contains(&member.address) || (lacks_ipv6 && member.ip.parse::<Ipv6Addr>().is_ok())
-    };
-    let dropped = current.iter().filter(|member| !is_kept(member));
-    // A member that was never reached is listed as up too, but has no id.
-    let up = dropped.clone().filter(|member| member.state == MemberState::Up && member.id.is_some());
-    let is_new = |address: &&String| current.iter().all(|member| member.address != **address);
-    LookupChange {
-        added: others.iter().filter(is_new).cloned().collect(),
-        dropped: dropped.map(|member| member.address.clone()).collect(),
-        dropped_up: up.map(|member| member.address.clone()).collect(),
-        includes_self: !own.is_empty(),
-    }
-}
 
 /// Tries the configured lookup on this node.
 pub struct LookupPreviewer {
@@ -129,23 +105,5 @@ impl LookupPreviewer {
             .prepare(wasm, manifest)
             .await
             .map_err(|source| PluginsError::Load { path: origin, source })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn change_compares_addresses_and_ports_and_ignores_this_node() {
-        let found = |address: &str, port| FoundMember { address: address.into(), port, metadata: Vec::new() };
-        let members = MemberList::new("n1", 8848);
-        members.replace_from_lookup(&[found("n2", None), found("n3", None), found("fd00::1", None)]);
-        let new = [found("n1", None), found("n2", Some(8848)), found("n3", Some(9848))];
-        let change = member_change(&members, &new, true);
-        assert_eq!((change.added, change.dropped), (vec!["n3:9848".to_owned()], vec!["n3:8848".to_owned()]));
-        assert!(change.includes_self && change.dropped_up.is_empty(), "n3 was never reached");
-        let change = member_change(&members, &new[1..], false);
-        assert!(!change.includes_self && change.dropped == ["fd00::1:8848", "n3:8848"]);
     }
 }

@@ -9,10 +9,11 @@ use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::health::is_failure_certain;
 use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, Naming, ProbeLimits, ProbeReport};
-use muster_core::plugin::{Outcome, Target};
+use muster_core::plugin::{Outcome, PluginKind, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
 use muster_core::{Millis, ServiceKey};
+use muster_rollout::RolloutHandle;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use parking_lot::Mutex;
@@ -41,6 +42,9 @@ pub struct SecondOpinionRequest {
     /// Always set. Without it, a member of 0.7.0 never responds with [`SecondOpinion::Shareable`].
     #[serde(default)]
     accepts_shareable: bool,
+    /// The sender's version of the check. A member of 0.7.0 neither sends nor compares it.
+    #[serde(default)]
+    version: Option<String>,
 }
 
 /// The response to a [`SecondOpinionRequest`].
@@ -61,6 +65,7 @@ pub fn start(
     tasks: &Tasks,
     links: MemberLinks,
     naming: NamingHandle,
+    rollouts: RolloutHandle,
     mut requests: mpsc::Receiver<OpinionRequest>,
 ) {
     tasks.spawn("second opinions", |stop| async move {
@@ -68,20 +73,35 @@ pub fn start(
         loop {
             tokio::select! {
                 Some(()) = running.next() => {}
-                Some(request) = requests.recv() => running.push(collect_opinions(&links, &naming, request)),
+                Some(request) = requests.recv() => {
+                    running.push(collect_opinions(&links, &naming, &rollouts, request));
+                }
                 () = stop.cancelled() => return Ok(()),
             }
         }
     });
 }
 
-async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: OpinionRequest) {
+/// Identifies the active version of a check. The bundled versions of all releases count as equal.
+fn version_of(rollouts: &RolloutHandle, check: &str) -> String {
+    rollouts
+        .active_version(PluginKind::HealthCheck, check)
+        .map_or("bundled".into(), |version| version.to_string())
+}
+
+async fn collect_opinions(
+    links: &MemberLinks,
+    naming: &NamingHandle,
+    rollouts: &RolloutHandle,
+    request: OpinionRequest,
+) {
     let OpinionRequest { job, members } = request;
     let time_limit = 2 * Duration::from_millis(job.timeout.0) + QUEUE_ALLOWANCE + NETWORK_ALLOWANCE;
     let id = job.id;
     let checker = CheckerSettings::clone(&job.checker);
     let probe = SecondOpinionRequest {
         target: job.target,
+        version: Some(version_of(rollouts, &checker.kind)),
         checker,
         timeout: job.timeout,
         state: job.state,
@@ -114,6 +134,7 @@ pub struct SecondOpinionProber(Arc<ProberState>);
 
 struct ProberState {
     plugins: PluginHost,
+    rollouts: RolloutHandle,
     runner: Mutex<ProbeRunner>,
     /// Permits for requests, whether they wait or run.
     accepted: Semaphore,
@@ -126,6 +147,7 @@ impl SecondOpinionProber {
     /// Creates a prober with this node's plugins, secrets and target allow-list.
     pub fn new(
         plugins: PluginHost,
+        rollouts: RolloutHandle,
         secrets: SecretStore,
         targets: Arc<TargetAllowList>,
         limits: ProbeLimits,
@@ -134,6 +156,7 @@ impl SecondOpinionProber {
         let context = ProbeContext { plugins: plugins.clone(), secrets, targets, trials: Default::default() };
         Self(Arc::new(ProberState {
             plugins,
+            rollouts,
             runner: Mutex::new(ProbeRunner::new(context)),
             accepted: Semaphore::new(MAX_ACCEPTED_OPINIONS),
             running: Semaphore::new(limits.opinion_probes()),
@@ -146,6 +169,11 @@ impl SecondOpinionProber {
     pub async fn probe(&self, request: SecondOpinionRequest) -> Option<SecondOpinion> {
         if request.state.len() > MAX_SAVED_STATE_BYTES {
             return None;
+        }
+        // Another version answers another question.
+        let own_version = version_of(&self.0.rollouts, &request.checker.kind);
+        if request.version.as_ref().is_some_and(|version| *version != own_version) {
+            return Some(SecondOpinion::Shareable { outcome: Outcome::Inconclusive });
         }
         let _accepted = self.0.accepted.try_acquire().ok()?;
         let prober = self.0.clone();

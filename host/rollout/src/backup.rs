@@ -50,9 +50,10 @@ impl PluginFiles {
                     copied.insert(name);
                 }
             }
-            // A candidate's files may not have arrived yet, but a restored node cannot start without the
-            // active ones.
-            let active = store.all().filter_map(|(_, entry)| entry.active.as_ref());
+            // A restored node cannot start without the files of the active versions.
+            let active = store.all().flat_map(|(_, entry)| {
+                entry.digests().filter(|files| entry.active.iter().any(|active| files.is(active))).last()
+            });
             let missing = active.flat_map(file_names).find(|name| !copied.contains(name));
             match missing {
                 None => {
@@ -200,8 +201,10 @@ mod tests {
         let active = store.store(&PluginPackage::new("own".into(), files).unwrap()).unwrap();
         let mut candidate = active.clone();
         candidate.component = "a".repeat(64);
-        let entry = store.entry(&(PluginKind::HealthCheck, "OWN".into()), VersionOrigin::Installed);
-        (entry.active, entry.candidate) = (Some(active), Some(candidate));
+        let entry = store.entry(&(PluginKind::HealthCheck, "OWN".into()));
+        entry.active = Some(active.id());
+        entry.add_files(active, VersionOrigin::Installed);
+        entry.add_files(candidate, VersionOrigin::Installed);
         store.save().unwrap();
         chunks(data).unwrap()
     }

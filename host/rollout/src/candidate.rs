@@ -4,18 +4,19 @@ use crate::call_log::CallLog;
 use crate::cases;
 use crate::comparison::REFUSAL;
 use crate::history::{HistoryEvent, RolloutHistory};
-use crate::package::VersionOrigin;
 use crate::preparation::PreparationStep;
 use crate::status::{CandidateView, RollbackRecord};
 use crate::trial::VersionTrial;
+use crate::version_store::signing_statement;
 use muster_core::Millis;
 use muster_core::naming::ProbedTargets;
 use muster_core::plugin::Outcome;
 use muster_core::rollout::{
     Comparison, Difference, PluginDigests, PluginOp, Review, Rollout, RolloutDecisions, RolloutStage,
-    RolloutStats, merge_differences,
+    RolloutStats, Trial, TrialRole, VersionId, merge_differences,
 };
 use muster_wasm::PluginVersion;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum number of rolled-back versions retained per plugin.
@@ -30,13 +31,28 @@ pub(crate) struct PluginRollouts {
     /// Rolled-back versions, without duplicates, most recent last.
     rolled_back: Vec<RollbackRecord>,
     pub(crate) history: RolloutHistory,
-    /// Serial of a version rejected on this node, and the operation that withdraws it. Proposed until it is
-    /// committed.
-    pub(crate) refused: Option<(u64, PluginOp)>,
-    /// Serial of a version that the cluster activated but this node cannot use.
-    pub(crate) missed: Option<u64>,
-    /// Whether the candidate was ready on every live member at the last check.
+    /// The trusted file in the plugin directory.
+    pub(crate) file: Option<PluginDigests>,
+    /// The operation with which this node has last rejected a version for all members.
+    pub(crate) refusal: Option<PluginOp>,
+    /// The versions that only this node has failed to activate, since the latest installation.
+    pub(crate) failed: BTreeSet<VersionId>,
+    /// The time at which the recorded lookup may try again to take over from a provisional one.
+    pub(crate) next_takeover: Millis,
+    /// The files that a fetch has failed to get.
+    pub(crate) unavailable: BTreeSet<PluginDigests>,
+    /// The files that are being fetched, or were fetched and refused.
+    pub(crate) requested: BTreeSet<PluginDigests>,
+    /// The serial of the latest installation, and when this node learned of it.
+    pub(crate) installation: (u64, Millis),
+    /// The earliest time of the next automatic proposal.
+    pub(crate) next_proposal: Millis,
+    /// Whether an automatic proposal is in flight.
+    pub(crate) is_proposing: bool,
+    /// Whether the leader could have activated the candidate at the last check.
     pub(crate) unanimous: bool,
+    /// The reason why this node does not follow the row, as a sentence about the node.
+    pub(crate) obstacle: Option<String>,
 }
 
 impl PluginRollouts {
@@ -51,24 +67,13 @@ impl PluginRollouts {
     }
 
     /// Forgets the rollback of a version that is tried again.
-    pub(crate) fn clear_rollback(&mut self, version: &PluginDigests) {
+    pub(crate) fn clear_rollback(&mut self, version: &VersionId) {
         self.rolled_back.retain(|item| item.digests != *version);
     }
 
     pub(crate) fn rolled_back(&self) -> &[RollbackRecord] {
         &self.rolled_back
     }
-}
-
-/// Whether a rollout is local or cluster-wide.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RolloutScope {
-    /// Decided by this node alone.
-    Local,
-    /// Decided by all members. Holds the rollout's serial.
-    Cluster(u64),
-    /// The cluster decided while this node was offline. Holds the rollout's serial.
-    CatchUp(u64),
 }
 
 /// The comparison of a health check on the faults at each step of a probe, which needs a passing recording.
@@ -86,9 +91,8 @@ pub(crate) enum StepFaults {
 pub(crate) struct LocalCandidate {
     /// Distinguishes this candidate's steps from those of earlier ones.
     pub(crate) serial: u64,
-    pub(crate) digests: PluginDigests,
-    pub(crate) origin: VersionOrigin,
-    pub(crate) scope: RolloutScope,
+    pub(crate) digests: VersionId,
+    pub(crate) role: TrialRole,
     pub(crate) decisions: RolloutDecisions,
     /// The differences found on this node or reported by other members.
     pub(crate) differences: Vec<Difference>,
@@ -99,19 +103,21 @@ pub(crate) struct LocalCandidate {
     /// The real calls of a validator.
     pub(crate) validations: Option<Arc<CallLog>>,
     pub(crate) step_faults: StepFaults,
-    /// Whether no reachable member has its files.
-    pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
     pub(crate) version: Option<PluginVersion>,
     pub(crate) trial: Option<Arc<VersionTrial>>,
 }
 
 impl LocalCandidate {
-    /// Returns the serial while the candidate is in a cluster rollout and not yet active.
-    pub(crate) fn cluster_serial(&self) -> Option<u64> {
-        match self.scope {
-            RolloutScope::Cluster(serial) if self.rollout.stage() != RolloutStage::Probation => Some(serial),
-            _ => None,
+    /// Returns what the decisions of `MemberVersions` depend on.
+    pub(crate) fn summary(&self) -> Trial {
+        let is_paused = self.rollout.stage() == RolloutStage::Paused;
+        Trial {
+            version: self.digests.clone(),
+            role: self.role,
+            is_activated: self.effective_decisions().activated,
+            ready: self.rollout.ready(),
+            pause: is_paused.then(|| (signing_statement(&self.digests).digest(), self.differences.clone())),
         }
     }
 
@@ -139,16 +145,11 @@ impl LocalCandidate {
         }
     }
 
-    /// Returns the decisions about it, including those that follow from its scope.
+    /// Returns the decisions about it, including those that follow from its role.
     pub(crate) fn effective_decisions(&self) -> RolloutDecisions {
-        match self.scope {
-            RolloutScope::Local => {
-                // A member without targets relies on another one that was given the same file.
-                let is_proven = |exercised: bool| exercised || self.decisions.passed_elsewhere;
-                RolloutDecisions { activated: self.rollout.ready().is_some_and(is_proven), ..self.decisions }
-            }
-            RolloutScope::Cluster(_) => self.decisions,
-            RolloutScope::CatchUp(_) => {
+        match self.role {
+            TrialRole::Candidate(_) => self.decisions,
+            TrialRole::File | TrialRole::CatchUp(_) => {
                 RolloutDecisions { accepted: true, activated: true, ..self.decisions }
             }
         }
@@ -197,7 +198,6 @@ impl LocalCandidate {
             differences: self.differences.clone(),
             decisions: self.decisions,
             version: self.version.clone(),
-            files_missing: self.files_missing,
         }
     }
 }

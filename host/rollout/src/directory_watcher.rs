@@ -33,8 +33,6 @@ pub(crate) struct DirectoryWatcher {
     files: BTreeMap<PathBuf, WatchedFile>,
     /// Why the latest scan could not list the directory.
     error: Option<String>,
-    /// Whether any scan has listed the directory.
-    has_listed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -43,8 +41,6 @@ struct WatchedFile {
     stamps: [Option<FileStamp>; 3],
     /// Whether the file has been read since it last changed.
     is_read: bool,
-    /// Whether the file is unchanged since the first scan.
-    predates_start: bool,
     status: FileStatus,
 }
 
@@ -67,7 +63,7 @@ pub(crate) struct DirectoryStatus {
 
 impl DirectoryWatcher {
     pub(crate) fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), files: BTreeMap::new(), error: None, has_listed: false }
+        Self { path: path.to_owned(), files: BTreeMap::new(), error: None }
     }
 
     /// Reads the complete files that are new or changed, and skips the unreadable ones. Blocks on the disk.
@@ -75,8 +71,6 @@ impl DirectoryWatcher {
         let listed = component_files(&self.path);
         self.error = listed.as_ref().err().map(ToString::to_string);
         let Ok(paths) = listed else { return Vec::new() };
-        let predates_start = !self.has_listed;
-        self.has_listed = true;
         let known = self.files.len();
         self.files.retain(|path, _| paths.binary_search(path).is_ok());
         // A file may have been skipped because the removed one had its plugin's name.
@@ -85,7 +79,7 @@ impl DirectoryWatcher {
         for path in paths {
             let stamps = ["wasm", "toml", "sig"].map(|extension| stamp(&path.with_extension(extension)));
             let Some(watched) = self.files.get_mut(&path).filter(|watched| watched.stamps == stamps) else {
-                self.files.insert(path, WatchedFile { stamps, predates_start, ..WatchedFile::default() });
+                self.files.insert(path, WatchedFile { stamps, ..WatchedFile::default() });
                 continue;
             };
             let is_due = !watched.is_read || (retries_skipped && watched.status.refusal.is_some());
@@ -118,19 +112,6 @@ impl DirectoryWatcher {
     pub(crate) fn status(&self) -> DirectoryStatus {
         let files = self.files.iter().map(|(path, watched)| (path.clone(), watched.status.clone()));
         DirectoryStatus { path: self.path.clone(), error: self.error.clone(), files: files.collect() }
-    }
-
-    /// Returns whether a file is unchanged since the node started.
-    pub(crate) fn predates_start(&self, path: &Path) -> bool {
-        self.files.get(path).is_some_and(|watched| watched.predates_start)
-    }
-
-    /// Makes the next scan return a file again, and reports `reason` until then.
-    pub(crate) fn defer(&mut self, path: &Path, reason: &str) {
-        if let Some(watched) = self.files.get_mut(path) {
-            watched.is_read = false;
-            watched.status.refusal = Some(reason.to_owned());
-        }
     }
 
     /// Returns the first file that contains this version.

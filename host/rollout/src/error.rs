@@ -1,12 +1,10 @@
 //! Errors of rollout commands.
 
 use crate::plugins::PluginStoreError;
-use muster_api::reasons::ErrorReason;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::PromoteError;
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
-use std::collections::BTreeMap;
 
 /// Error returned when a rollout command fails.
 #[derive(Debug, thiserror::Error)]
@@ -54,19 +52,13 @@ pub enum RolloutError {
         /// Plugin name.
         name: String,
     },
-    /// A rollback may mean several versions.
-    #[error(
-        "nothing was rolled back: {}several versions of {name} may be meant: {}",
-        if *have_all_reported { "" } else { "a member does not respond, and " },
-        choices.join("; ")
-    )]
+    /// Several versions have the requested digest.
+    #[error("nothing was rolled back: several versions of {name} match; pass one of: {}", choices.join(", "))]
     AmbiguousVersion {
         /// Plugin name.
         name: String,
-        /// Each version with its role and its command.
+        /// Their longer digests.
         choices: Vec<String>,
-        /// Whether the versions of every member are known.
-        have_all_reported: bool,
     },
     /// The version to withdraw has a successor.
     #[error("{name} was not rolled back: another version is being rolled out; roll that one back first")]
@@ -74,31 +66,26 @@ pub enum RolloutError {
         /// Plugin name.
         name: String,
     },
-    /// Every member that uses the version has refused its rollback.
-    #[error("{}", by_cause(remaining))]
-    RollbackRefused {
-        /// Each member with its cause.
-        remaining: Vec<(String, String)>,
-    },
-    /// Some members may still use the withdrawn version.
+    /// The members still run their own versions, as under 0.7.0.
     #[error(
-        "the rollback of {name} is unfinished: {outcome}. These members may still use that version: {}. To \
-         withdraw it there, fix the cause and run `muster plugin rollback {name} --digest {digest}`",
-        by_cause(remaining)
+        "the cluster has no common version of {name} yet. Upgrade all members; if they still differ then, \
+         run `muster plugin install FILE` with the version that you want"
     )]
-    RollbackUnfinished {
+    Unrecorded {
         /// Plugin name.
         name: String,
-        /// The version.
-        digest: String,
-        /// The result on the other members.
-        outcome: String,
-        /// Each member with its cause.
-        remaining: Vec<(String, String)>,
     },
-    /// The version is already active.
-    #[error("this version of {name} is already active")]
-    AlreadyActive {
+    /// The plugin to remove is in use.
+    #[error("{name} was not removed: it is used by {user}. Stop using it there first")]
+    InUse {
+        /// Plugin name.
+        name: String,
+        /// One of its users.
+        user: String,
+    },
+    /// The plugin to remove has only a bundled version.
+    #[error("{name} is bundled, and cannot be removed; to disable it, run `muster plugin quarantine {name}`")]
+    NotRemovable {
         /// Plugin name.
         name: String,
     },
@@ -155,15 +142,6 @@ pub enum RolloutError {
     Stopping,
 }
 
-fn by_cause(members: &[(String, String)]) -> String {
-    let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (member, cause) in members {
-        groups.entry(cause).or_default().push(member);
-    }
-    let parts = groups.iter().map(|(cause, members)| format!("{}: {cause}", members.join(", ")));
-    parts.collect::<Vec<_>>().join("; ")
-}
-
 fn kind_suffix(kind: Option<PluginKind>) -> String {
     kind.map(|kind| format!(" among the {}s", kind.world())).unwrap_or_default()
 }
@@ -180,14 +158,12 @@ impl From<RolloutError> for ApiError {
             | RolloutError::UnknownDigest { .. }
             | RolloutError::AmbiguousVersion { .. }
             | RolloutError::NotLatest { .. }
-            | RolloutError::RollbackRefused { .. }
-            | RolloutError::AlreadyActive { .. }
+            | RolloutError::Unrecorded { .. }
+            | RolloutError::InUse { .. }
+            | RolloutError::NotRemovable { .. }
             | RolloutError::NotTrusted { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
             RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
-            // Not 503, which tells a proxy that another member may take the request.
-            RolloutError::RollbackUnfinished { ref digest, .. } => Self::server_error(&error)
-                .with_reason(&ErrorReason::RollbackUnfinished { digest: digest.clone() }),
             RolloutError::Store(_) => Self::internal(&error),
             RolloutError::Propose(ref cause) => Self::unavailable(&error).with_reason(&cause.kind()),
             RolloutError::Busy | RolloutError::Stopping => Self::unavailable(&error),

@@ -1,9 +1,8 @@
 //! Transfers plugin files between members, by digest and in chunks, over the member connections. Nothing is
 //! fetched from elsewhere, and neither startup nor probes wait for a transfer.
 
-use crate::plugins::PluginStoreError;
+use crate::PluginPackage;
 use crate::version_store::{PluginFiles, file_names};
-use crate::{PluginPackage, PluginStore};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -15,7 +14,6 @@ use muster_wasm::MAX_COMPONENT_BYTES;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// Maximum size of one chunk.
@@ -73,44 +71,17 @@ pub(crate) fn digest_from_name(name: &str) -> Option<&str> {
     is_valid.then_some(digest)
 }
 
-/// Error returned when the files of a version cannot be fetched.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum FetchError {
-    /// No connected member has them. A retry may succeed.
-    #[error("no reachable member has its files")]
-    Unavailable,
-    /// The files are present but unusable.
-    #[error(transparent)]
-    Store(#[from] PluginStoreError),
-}
-
-/// Returns the files of a version from the local store, or else from the first member that has them. Verifies
-/// their digests and stores nothing.
-pub(crate) async fn fetch(
-    store: PluginStore,
-    links: Option<&MemberLinks>,
-    digests: &PluginDigests,
-) -> Result<PluginPackage, FetchError> {
-    let requested = digests.clone();
-    let local = tokio::task::spawn_blocking(move || store.package(&requested)).await;
-    match local {
-        Ok(Ok(package)) => return Ok(package),
-        // Fetch missing or corrupt files again.
-        Ok(Err(PluginStoreError::Missing { .. } | PluginStoreError::Corrupt { .. })) | Err(_) => {}
-        Ok(Err(error)) => return Err(error.into()),
-    }
-    let members = links.map(MemberLinks::connected).unwrap_or_default();
-    for member in members {
-        if let Some(files) = links.map(|links| fetch_package(links, NodeId(member), digests))
-            && let Some(files) = files.await
-        {
+/// Returns the files of a version from the first member that has them. Verifies their digests.
+pub(crate) async fn fetch(links: &MemberLinks, digests: &PluginDigests) -> Option<PluginPackage> {
+    for member in links.connected() {
+        if let Some(files) = fetch_package(links, NodeId(member), digests).await {
             let package = PluginPackage::new("a member".into(), files);
-            let path = PathBuf::from(format!("{}.toml", digests.manifest));
             return package
-                .map_err(|error| PluginStoreError::Manifest { path, reason: error.to_string() }.into());
+                .inspect_err(|error| tracing::warn!(%error, "failed to read a fetched plugin"))
+                .ok();
         }
     }
-    Err(FetchError::Unavailable)
+    None
 }
 
 async fn fetch_package(

@@ -4,11 +4,12 @@ use crate::directory_watcher::DirectoryStatus;
 use crate::error::RolloutError;
 use crate::package::PluginPackage;
 use crate::plugins::PluginIdentity;
-use crate::rollback_target::RollbackTarget;
 use crate::status::RolloutView;
 use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
 use muster_core::audit::AuditActor;
+use muster_core::plugin::PluginKind;
+use muster_core::rollout::VersionId;
 use muster_raft::AuditContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// An operator's request to the rollout task.
 #[derive(Debug)]
-pub enum RolloutRequest {
+pub(crate) enum RolloutRequest {
     /// Install a version.
     Install {
         /// The files of the new version.
@@ -39,12 +40,14 @@ pub enum RolloutRequest {
     },
     /// Accept the differences of the candidate.
     Accept,
-    /// Withdraw the candidate, or restore the previous version. Does nothing if the target is not in use.
-    RollBack(Option<RollbackTarget>),
+    /// Withdraw the candidate, or restore the previous version. With a digest, only if it is that version.
+    RollBack(Option<String>),
+    /// Withdraw all versions.
+    Remove,
     /// Quarantine the plugin, or release it.
     SetDisabled(bool),
-    /// Record a file loaded by the lookup switch as the active version.
-    Adopt(Box<PluginPackage>),
+    /// Record that a lookup switch runs this file provisionally.
+    RunFile(Box<PluginPackage>),
 }
 
 /// Channel for the result of a command.
@@ -85,10 +88,14 @@ impl RolloutHandle {
     pub fn active_digests(&self) -> BTreeMap<String, String> {
         let digests = |view: &RolloutView| {
             let active = view.active.as_ref()?;
-            let plugin = format!("{} ({})", view.name, view.kind.world());
-            Some((plugin, format!("{}-{}", active.component, active.manifest)))
+            Some((view.label(), format!("{}-{}", active.component, active.manifest)))
         };
         self.views().iter().filter_map(digests).collect()
+    }
+
+    /// Returns the active version of a plugin, unless that is bundled.
+    pub fn active_version(&self, kind: PluginKind, name: &str) -> Option<VersionId> {
+        self.0.views.load().iter().find(|view| view.kind == kind && view.name == name)?.active.clone()
     }
 
     /// Returns the candidates that take part in calls.
@@ -105,25 +112,22 @@ impl RolloutHandle {
         (load(&counts.activated), rolled_back)
     }
 
-    /// Submits a request. Long-running work continues after it returns.
+    /// Records that a lookup switch has activated a file of the plugin directory.
     ///
     /// # Errors
-    /// See [`RolloutError`].
-    pub async fn submit(
+    /// Fails if the file cannot be stored, or the task is busy.
+    pub async fn record_switch(&self, package: PluginPackage) -> Result<(), RolloutError> {
+        self.submit(package.component.identity(), RolloutRequest::RunFile(Box::new(package))).await
+    }
+
+    /// Submits a request. Long-running work continues after it returns.
+    /// For an operator's request, the caller has made the desired state current.
+    pub(crate) async fn submit(
         &self,
         identity: PluginIdentity,
         request: RolloutRequest,
     ) -> Result<(), RolloutError> {
         let actor = AuditContext::current().map(|audit| audit.actor().clone());
-        self.submit_as(actor, identity, request).await
-    }
-
-    pub(crate) async fn submit_as(
-        &self,
-        actor: Option<AuditActor>,
-        identity: PluginIdentity,
-        request: RolloutRequest,
-    ) -> Result<(), RolloutError> {
         let (reply, response) = oneshot::channel();
         self.0.commands.try_send(RolloutCommand { identity, request, actor, reply }).map_err(|error| {
             match error {

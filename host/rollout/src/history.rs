@@ -10,7 +10,7 @@ use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Comparison, PluginDigests, RollbackReason, RolloutStage, RolloutStats};
+use muster_core::rollout::{Comparison, RollbackReason, RolloutStage, RolloutStats, VersionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -109,7 +109,7 @@ struct HistoryEntry {
 /// The history of one version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct VersionHistory {
-    pub(crate) digests: PluginDigests,
+    pub(crate) digests: VersionId,
     /// The version string that the plugin reports, once known.
     pub(crate) version: Option<String>,
     #[serde(rename = "steps")]
@@ -122,12 +122,12 @@ pub(crate) struct RolloutHistory(Arc<Vec<VersionHistory>>);
 
 impl RolloutHistory {
     /// Starts the history of a version, discarding any earlier one.
-    pub(crate) fn begin(&mut self, digests: &PluginDigests, date: Millis, event: HistoryEvent) {
+    pub(crate) fn begin(&mut self, digests: &VersionId, date: Millis, event: HistoryEvent) {
         Arc::make_mut(&mut self.0).retain(|item| item.digests != *digests);
         self.record(digests, date, event);
     }
 
-    pub(crate) fn record(&mut self, digests: &PluginDigests, date: Millis, event: HistoryEvent) {
+    pub(crate) fn record(&mut self, digests: &VersionId, date: Millis, event: HistoryEvent) {
         let versions = Arc::make_mut(&mut self.0);
         let existing =
             versions.iter().position(|item| item.digests == *digests).map(|at| versions.remove(at));
@@ -150,18 +150,18 @@ impl RolloutHistory {
         }
     }
 
-    pub(crate) fn contains(&self, digests: &PluginDigests) -> bool {
+    pub(crate) fn contains(&self, digests: &VersionId) -> bool {
         self.0.iter().any(|item| item.digests == *digests)
     }
 
     /// Returns whether the version's rollout has begun, and not ended.
-    pub(crate) fn is_unfinished(&self, digests: &PluginDigests) -> bool {
+    pub(crate) fn is_unfinished(&self, digests: &VersionId) -> bool {
         let is_end =
             |entry: &HistoryEntry| ["activated", "loaded", "switched", "rolled-back"].contains(&&*entry.code);
         self.0.iter().any(|item| item.digests == *digests && !item.entries.iter().any(is_end))
     }
 
-    pub(crate) fn set_version_name(&mut self, digests: &PluginDigests, version: String) {
+    pub(crate) fn set_version_name(&mut self, digests: &VersionId, version: String) {
         if let Some(history) = Arc::make_mut(&mut self.0).iter_mut().find(|item| item.digests == *digests) {
             history.version = Some(version);
         }
@@ -325,7 +325,7 @@ fn describe_shadow(stats: RolloutStats) -> String {
 }
 
 /// Returns a label with version string and digest prefix, since version strings need not be unique.
-pub(crate) fn version_label(version: Option<&str>, digests: Option<&PluginDigests>) -> String {
+pub(crate) fn version_label(version: Option<&str>, digests: Option<&VersionId>) -> String {
     let sha256 = digests.map_or("bundled", |digests| digests.component.get(..12).unwrap_or_default());
     version.map_or_else(|| sha256.to_owned(), |version| format!("{version} ({sha256})"))
 }
@@ -382,8 +382,8 @@ impl HistorySnapshot {
 mod tests {
     use super::*;
 
-    fn version(name: &str) -> PluginDigests {
-        PluginDigests { component: format!("{name}-1234567890"), manifest: name.into(), signature: None }
+    fn version(name: &str) -> VersionId {
+        VersionId { component: format!("{name}-1234567890"), manifest: name.into() }
     }
 
     fn entry_texts(history: &RolloutHistory, name: &str) -> Vec<String> {

@@ -4,14 +4,12 @@
 //! `muster_core::rollout` decides when a candidate advances or is rolled back; this crate compiles it,
 //! collects its statistics and switches versions. Calls in flight finish on the version they started with.
 //!
-//! A version installed through the API is replicated through Raft (`muster_core::rollout::DesiredPlugin`).
-//! Members fetch its files from each other and evaluate it independently, and it becomes active once it is
-//! ready on every live member. A standalone node acts as a cluster of one, but rolls out the files in its own
-//! `plugins.directory` locally, without Raft. So does a member whose trust policy accepts no installations.
+//! The plugin's Raft row (`muster_core::rollout::DesiredPlugin`) says which version runs, also on a
+//! standalone node. `muster_core::rollout::MemberVersions` derives this node's steps and proposals from it.
+//! The trust policy only decides which files the node takes, and from where.
 //!
 //! - `plugins`, `package`: read components, manifests and signatures, and verify them before compilation.
-//! - `version_store`, `selection`: installed versions in the data directory, and the versions that a node
-//!   starts with.
+//! - `version_store`, `selection`: the versions in the data directory, and those that a node starts with.
 //! - `directory_watcher`, `file_transfer`, `backup`: get files from `plugins.directory`, other members and
 //!   backups.
 //! - `desired_state`: the replicated state of each plugin.
@@ -20,10 +18,9 @@
 //!   for all kinds.
 //! - `call_log`: the real calls that a node keeps.
 //! - `cases`, `comparison`: the inputs for a candidate, and its comparison with the active version on them.
-//! - `preparation`, `validation`: fetch, compile and validate a candidate.
+//! - `preparation`, `validation`: verify, compile and validate a candidate.
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
-//! - `rollback_target`, `withdrawal`: the version that an operator rolls back, and the members' part.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
 //! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins
 //!   that keep failing.
@@ -50,14 +47,12 @@ pub mod plugins;
 mod preparation;
 mod registry;
 mod report;
-mod rollback_target;
 mod selection;
 mod status;
 mod task;
 mod trial;
 mod validation;
 mod version_store;
-mod withdrawal;
 
 pub use backup::{PluginBackupError, PluginRestore};
 pub use call_input::CallInput;
@@ -65,11 +60,10 @@ pub use call_log::{CallClaim, CallLog};
 pub use call_result::CallResult;
 pub use error::RolloutError;
 pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
-pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
+pub use handle::{RolloutHandle, RolloutInbox};
 pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, SKIPPED_FILES, VersionReporter, VersionsRequest};
-pub use rollback_target::RollbackTarget;
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;

@@ -36,7 +36,7 @@ impl PluginPackage {
         Self::new(path.to_owned(), files).map_err(load_error)
     }
 
-    /// Returns the digests that identify this version.
+    /// Returns the digests of its files.
     pub fn digests(&self) -> PluginDigests {
         PluginDigests {
             component: sha256(&self.files.wasm),
@@ -55,11 +55,7 @@ pub(crate) fn check_trust(
     trust: &TrustPolicy,
     origin: VersionOrigin,
 ) -> Result<(), TrustError> {
-    let source = match origin {
-        VersionOrigin::Directory => PluginOrigin::Directory,
-        VersionOrigin::Installed => PluginOrigin::Installed,
-    };
-    if let TrustStatus::Tolerated { signers, warn: true } = trust.admit(&package.files, source)? {
+    if let TrustStatus::Tolerated { signers, warn: true } = trust.admit(&package.files, origin.into())? {
         let plugin = package.component.manifest.plugin.name.as_str();
         tracing::warn!(plugin, ?signers, "accepting plugin without a trusted signature");
     }
@@ -99,6 +95,23 @@ pub(crate) enum VersionOrigin {
     /// `plugins.directory`. The version is removed with its file.
     #[serde(rename = "folder")]
     Directory,
-    /// The API.
+    /// The API or another member, or a file that the other members would accept too.
     Installed,
+}
+
+impl VersionOrigin {
+    /// Returns the origin to record for a file of the plugin directory.
+    pub(crate) fn of_file(package: &PluginPackage, trust: &TrustPolicy, is_clustered: bool) -> Self {
+        let is_shared = is_clustered && trust.admit(&package.files, PluginOrigin::Installed).is_ok();
+        if is_shared { Self::Installed } else { Self::Directory }
+    }
+}
+
+impl From<VersionOrigin> for PluginOrigin {
+    fn from(origin: VersionOrigin) -> Self {
+        match origin {
+            VersionOrigin::Directory => Self::Directory,
+            VersionOrigin::Installed => Self::Installed,
+        }
+    }
 }

@@ -67,16 +67,6 @@ pub enum PluginsError {
         /// The second file.
         second: PathBuf,
     },
-    /// This version was rolled back on this node.
-    #[error(
-        "plugin {}: this version was rolled back on this node (see `muster plugin status`); replace \
-         the file, or retry with `muster plugin install`",
-        path.display()
-    )]
-    RolledBack {
-        /// The file.
-        path: PathBuf,
-    },
     /// The settings name a plugin whose file was skipped.
     #[error("{setting}: the file of {name:?} cannot be used: {source}")]
     Skipped {

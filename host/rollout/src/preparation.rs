@@ -1,31 +1,24 @@
-//! The slow steps that prepare a candidate outside the rollout task: fetch, verify, compile and validate.
+//! The slow steps that prepare a candidate outside the rollout task: verify, compile and validate.
 
 use crate::cases::{self, Case};
 use crate::comparison::{Comparer, test_first_check};
-use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use crate::registry::RolloutRegistry;
 use crate::validation::PluginUsers;
 use crate::version_store::PluginStore;
 use futures_util::future::BoxFuture;
-use muster_cluster::MemberLinks;
 use muster_core::naming::ProbedTargets;
 use muster_core::rollout::{Comparison, PluginDigests};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_trust::TrustPolicy;
 use muster_wasm::{PluginHost, PluginVersion};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// Delay before retrying to fetch files that no member had.
-const FETCH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A long-running step in preparing a candidate.
 pub(crate) enum PreparationStep {
-    Fetch(PluginStore, Option<MemberLinks>, PluginDigests),
-    /// Also stores the package if it came from another member.
-    Verify(Arc<PluginPackage>, TrustPolicy, VersionOrigin, Option<PluginStore>),
+    /// Reads the stored files, and verifies them.
+    Verify(PluginStore, PluginDigests, VersionOrigin, TrustPolicy),
     Compile(Arc<PluginPackage>),
     /// The candidate, the active version and the plugin's users.
     Validate(PluginVersion, Option<PluginVersion>, PluginUsers),
@@ -33,6 +26,8 @@ pub(crate) enum PreparationStep {
     Compare(PluginVersion, PluginVersion, Vec<Case>),
     /// Only validates the settings, for a version that the cluster has activated already.
     CatchUp(PluginVersion, PluginUsers),
+    /// Checks that the recorded lookup can take over from a provisional one without losing the quorum.
+    TakeOver(PluginVersion),
     /// Finds out whether a version has passed its probation on another member.
     AskMembers(Box<dyn FnOnce() -> BoxFuture<'static, bool> + Send + Sync>),
 }
@@ -45,24 +40,12 @@ impl PreparationStep {
         registry: &dyn RolloutRegistry,
     ) -> Result<StepOutput, String> {
         match self {
-            Self::Fetch(store, links, digests) => match fetch(store, links.as_ref(), &digests).await {
-                Ok(package) => Ok(StepOutput::Fetched(Some(Arc::new(package)))),
-                Err(FetchError::Unavailable) => {
-                    tokio::time::sleep(FETCH_RETRY_DELAY).await;
-                    Ok(StepOutput::Fetched(None))
-                }
-                Err(FetchError::Store(error)) => Err(storage_error_message(&error)),
-            },
-            Self::Verify(package, trust, origin, store) => {
-                let verifying = package.clone();
+            Self::Verify(store, digests, origin, trust) => {
                 let verified = tokio::task::spawn_blocking(move || {
-                    verify(&verifying, &trust, origin)?;
-                    let stored = store.map(|store| store.store(&verifying)).transpose();
-                    stored.map(drop).map_err(|error| storage_error_message(&error))
+                    let package = store.package(&digests).map_err(|error| storage_error_message(&error))?;
+                    verify(&package, &trust, origin).map(|()| StepOutput::Verified(Arc::new(package)))
                 });
-                let verified = verified.await;
-                verified.map_err(|_| "verification was aborted".to_owned())??;
-                Ok(StepOutput::Verified(package))
+                verified.await.map_err(|_| "verification was aborted".to_owned())?
             }
             Self::Compile(package) => {
                 let component = package.component.clone();
@@ -94,6 +77,9 @@ impl PreparationStep {
             Self::CatchUp(version, users) => {
                 users.validate_settings(&version, &secrets).await?;
                 Ok(StepOutput::Validated(None, None))
+            }
+            Self::TakeOver(version) => {
+                registry.check_lookup(&version).await.map(|()| StepOutput::Validated(None, None))
             }
             Self::AskMembers(ask) => Ok(StepOutput::PassedElsewhere(ask().await)),
         }
@@ -128,8 +114,6 @@ pub(crate) struct FinishedStep {
 
 /// The output of a successful step.
 pub(crate) enum StepOutput {
-    /// `None` if no reachable member has the files.
-    Fetched(Option<Arc<PluginPackage>>),
     Verified(Arc<PluginPackage>),
     Compiled(PluginVersion),
     /// The comparison with the active version, and this node's targets if the candidate goes through shadow.
@@ -140,8 +124,8 @@ pub(crate) enum StepOutput {
 
 /// Logs the error and returns a message for other members, without the local path.
 fn storage_error_message(error: &PluginStoreError) -> String {
-    tracing::error!(%error, "failed to store the files of a plugin version");
-    "its files cannot be stored in the data directory; see the node's log".to_owned()
+    tracing::error!(%error, "failed to read the files of a plugin version");
+    "its files cannot be read from the data directory; see the node's log".to_owned()
 }
 
 /// Formats an error and its causes on one line.

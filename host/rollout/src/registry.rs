@@ -8,7 +8,7 @@ use muster_core::config::{ConfigKey, ValidatorInput};
 use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::plugin::Settings;
-use muster_wasm::LookupCall;
+use muster_wasm::{LookupCall, PluginVersion};
 use std::sync::Arc;
 
 /// The configurations that validators check.
@@ -53,6 +53,9 @@ pub trait RolloutRegistry: Send + Sync {
 
     /// Returns the call of the lookup in use, with its secrets unresolved, if it is the plugin `name`.
     fn lookup_call(&self, name: &str) -> Option<LookupCall>;
+
+    /// Checks that a version of the lookup in use lists every connected member, or returns the reason.
+    fn check_lookup<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<(), String>>;
 
     /// Returns the `[lookup]` section in use, if a switch has replaced the one that the node started with.
     fn switched_lookup(&self) -> Option<Arc<muster_settings::LookupSettings>>;

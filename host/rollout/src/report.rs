@@ -11,11 +11,12 @@ use muster_base::clock::Clock;
 use muster_cluster::RequestKind;
 use muster_cluster::member::Member;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
+use muster_core::rollout::{RollbackReason, RolloutStage, VersionId};
 use muster_trust::NotApproved;
 use muster_wasm::{ComponentInfo, PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 /// Request for the status of plugin versions. Supported by all releases.
@@ -107,7 +108,7 @@ impl VersionReporter {
         }
         let views = self.rollouts.views();
         let skipped = directory.files.iter().filter_map(|(path, file)| {
-            let reason = self.skip_reason(file, &views)?;
+            let reason = self.skip_reason(path, file, &views)?;
             let declared = file.version.as_ref().map(|((_, name), _)| name.clone());
             let plugin = declared.or_else(|| Some(path.file_stem()?.to_string_lossy().into_owned()));
             Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason })
@@ -124,21 +125,28 @@ impl VersionReporter {
     }
 
     /// Returns why a file was refused or rolled back. One that a later version has replaced is no problem.
-    fn skip_reason(&self, file: &FileStatus, views: &[RolloutView]) -> Option<String> {
+    fn skip_reason(&self, path: &Path, file: &FileStatus, views: &[RolloutView]) -> Option<String> {
         let known = file.version.as_ref().and_then(|((kind, name), digests)| {
-            Some((views.iter().find(|view| view.kind == *kind && view.name == *name)?, digests))
+            Some((views.iter().find(|view| view.kind == *kind && view.name == *name)?, digests.id()))
         });
         let Some((view, digests)) = known else { return file.refusal.clone() };
-        let is_candidate = view.candidate.as_ref().is_some_and(|candidate| candidate.digests == *digests);
-        if is_candidate || view.active.as_ref() == Some(digests) {
-            return None;
+        let is_candidate = view.candidate.as_ref().is_some_and(|candidate| candidate.digests == digests);
+        if is_candidate || view.active.as_ref() == Some(&digests) || file.refusal.is_some() {
+            return file.refusal.clone();
         }
-        file.refusal.clone().or_else(|| {
-            // Unlike the list of rollbacks, the history survives a restart.
-            let history = view.history.iter().find(|history| history.digests == *digests)?;
-            let last = history.story(|id| self.member_name(id)).pop()?;
-            (last.code.as_deref() == Some("rolled-back")).then_some(last.text)
-        })
+        let install = format!("to use it, run `muster plugin install {}`", path.display());
+        // Unlike the list of rollbacks, the history survives a restart.
+        let history = view.history.iter().find(|history| history.digests == digests);
+        let last = history.and_then(|history| history.story(|id| self.member_name(id)).pop());
+        if let Some(last) = last.filter(|last| last.code.as_deref() == Some("rolled-back")) {
+            return Some(format!("{install}; it was {}", last.text));
+        }
+        let (_, is_previous) = view.ignored_file.as_ref().filter(|(version, _)| *version == digests)?;
+        let rollback = format!("to go back to it, run `muster plugin rollback {}`", view.name);
+        Some(format!(
+            "the cluster has rolled back or replaced this version; {}",
+            if *is_previous { rollback } else { install }
+        ))
     }
 
     fn status(
@@ -150,12 +158,15 @@ impl VersionReporter {
         let view = views.iter().find(|view| view.kind == kind && view.name == name);
         let candidate = view.and_then(|view| view.candidate.as_ref());
         let rolled_back = view.map(|view| view.rolled_back.as_slice()).unwrap_or_default();
-        let active = info.map(|info| self.active_version(info, view.and_then(|view| view.active.as_ref())));
+        let active = info.map(|info| api::PluginVersion {
+            signatures: view.map(|view| view.signatures.clone()),
+            ..self.active_version(info, view.and_then(|view| view.active.as_ref()))
+        });
         let mut versions: Vec<_> = active.into_iter().chain(candidate.and_then(candidate_version)).collect();
         versions.extend(rolled_back.iter().rev().map(|record| self.rolled_back_version(record)));
         let mut former = Vec::new();
         for history in view.iter().flat_map(|view| view.history.iter().rev()) {
-            let PluginDigests { component, manifest, .. } = &history.digests;
+            let VersionId { component, manifest } = &history.digests;
             let story = history.story(|id| self.member_name(id));
             match versions.iter_mut().find(|version| version.has_digests(component, manifest)) {
                 Some(version) => version.story = Some(story),
@@ -180,12 +191,13 @@ impl VersionReporter {
             recorded: recorded.collect(),
             rollout: view.zip(candidate).map(|(view, candidate)| self.rollout(view, candidate)),
             failed: rolled_back.last().map(|record| self.rollback(record)),
+            obstacle: view.and_then(|view| view.obstacle.clone()),
             has_previous: view.is_some_and(|view| view.has_previous),
             previous: view.and_then(|view| view.previous.as_ref()).map(|item| item.component.clone()),
         }
     }
 
-    fn active_version(&self, info: &PluginInfo, digests: Option<&PluginDigests>) -> api::PluginVersion {
+    fn active_version(&self, info: &PluginInfo, digests: Option<&VersionId>) -> api::PluginVersion {
         let is_ready = info.state == PluginState::Ready;
         let state = if is_ready { PluginVersionState::Active } else { PluginVersionState::Quarantined };
         let manifest = self.plugins.active(info.kind, &info.name).map(|active| active.manifest());
@@ -278,12 +290,15 @@ impl VersionReporter {
         }
     }
 
-    /// Returns a member's address, or its Raft id if it has not been reached yet.
     fn member_name(&self, id: u64) -> String {
-        let list = self.members.load();
-        let known = list.iter().find(|member| member.id.is_some_and(|known| known.0 == id));
-        known.map_or_else(|| id.to_string(), |member| member.address.clone())
+        member_name(&self.members.load(), id)
     }
+}
+
+/// Returns a member's address, or its Raft id if it has not been reached yet.
+pub(crate) fn member_name(members: &[Member], id: u64) -> String {
+    let known = members.iter().find(|member| member.id.is_some_and(|known| known.0 == id));
+    known.map_or_else(|| id.to_string(), |member| member.address.clone())
 }
 
 /// Describes a candidate, unless it is on probation and so the active version.
@@ -302,7 +317,7 @@ fn candidate_version(candidate: &CandidateView) -> Option<api::PluginVersion> {
 /// Describes a version.
 fn version(
     state: PluginVersionState,
-    digests: Option<&PluginDigests>,
+    digests: Option<&VersionId>,
     info: Option<&PluginInfo>,
     manifest: Option<&PluginManifest>,
 ) -> api::PluginVersion {
@@ -324,6 +339,7 @@ fn version(
         summary: info.map(|info| info.descriptor.summary.clone()),
         settings: info.map(|info| info.descriptor.settings.iter().map(Into::into).collect()),
         permissions: info.zip(manifest).map(|(info, manifest)| permissions(info, manifest)),
+        signatures: None,
         story: None,
         failed: None,
     }

@@ -4,7 +4,7 @@ use crate::history::{HistoryEvent, VersionHistory};
 use muster_core::Millis;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    Difference, PluginDigests, RollbackReason, Rollout, RolloutDecisions, RolloutStage, RolloutStats,
+    Difference, RollbackReason, Rollout, RolloutDecisions, RolloutStage, RolloutStats, VersionId,
 };
 use muster_wasm::{PluginInfo, PluginVersion};
 use std::sync::Arc;
@@ -17,13 +17,17 @@ pub struct RolloutView {
     /// Plugin name.
     pub name: String,
     /// The active version; `None` if it is bundled.
-    pub active: Option<PluginDigests>,
+    pub active: Option<VersionId>,
     /// The previous version; `None` if it is bundled or there is none.
-    pub previous: Option<PluginDigests>,
+    pub previous: Option<VersionId>,
     /// Whether there is a version to roll back to.
     pub has_previous: bool,
-    /// Whether this node rolls the plugin out by itself.
-    pub is_local: bool,
+    /// The digests of the trusted signatures that this node has for the active version.
+    pub signatures: Vec<String>,
+    /// The reason why this node does not follow the cluster, as a sentence about the node.
+    pub obstacle: Option<String>,
+    /// A version in the plugin directory that starts no rollout, and whether a rollback would restore it.
+    pub ignored_file: Option<(VersionId, bool)>,
     /// Whether an operator has quarantined the plugin.
     pub disabled: bool,
     /// The candidate, which during probation is the active version.
@@ -34,6 +38,13 @@ pub struct RolloutView {
     pub history: Arc<Vec<VersionHistory>>,
     /// The members' progress with the candidate; `None` if there are no other voters.
     pub members: Option<MembersView>,
+}
+
+impl RolloutView {
+    /// Returns `NAME (KIND)`.
+    pub fn label(&self) -> String {
+        format!("{} ({})", self.name, self.kind.world())
+    }
 }
 
 /// The members' progress with a candidate.
@@ -49,7 +60,7 @@ pub struct MembersView {
 #[derive(Clone, Debug)]
 pub struct CandidateView {
     /// Identifies the version.
-    pub digests: PluginDigests,
+    pub digests: VersionId,
     /// Its rollout state.
     pub rollout: Rollout,
     /// Statistics of the current stage.
@@ -58,14 +69,13 @@ pub struct CandidateView {
     pub differences: Vec<Difference>,
     pub(crate) decisions: RolloutDecisions,
     pub(crate) version: Option<PluginVersion>,
-    pub(crate) files_missing: bool,
 }
 
 /// A version that was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RollbackRecord {
     /// Identifies the version.
-    pub digests: PluginDigests,
+    pub digests: VersionId,
     /// Its version string, if it was compiled.
     pub version: Option<String>,
     /// The stage in which it failed.
@@ -113,7 +123,6 @@ impl CandidateView {
         let is_prolonged = count >= runs && self.rollout.has_suspicion(&self.stats, self.decisions);
         let mut reached = None;
         let (code, goal) = match stage {
-            _ if self.files_missing => ("files", "its files, which no reachable member has".to_owned()),
             RolloutStage::Paused => {
                 ("decision", format!("a decision: `muster plugin accept {name}` continues"))
             }

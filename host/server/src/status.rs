@@ -187,6 +187,10 @@ impl StatusCollector {
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
             own_plugins: Some(rollouts.active_digests()),
+            plugin_obstacles: views
+                .iter()
+                .filter_map(|view| Some((view.label(), view.obstacle.clone()?)))
+                .collect(),
             skipped_plugin_files: Some(versions.skipped_files(None)),
         }
     }

@@ -141,6 +141,11 @@ impl TrustPolicy {
         !self.keys.is_empty() || self.installed != UnsignedPolicy::Deny
     }
 
+    /// Returns whether such a plugin needs no signature.
+    pub fn accepts_unsigned_installations(&self) -> bool {
+        self.installed != UnsignedPolicy::Deny
+    }
+
     /// Returns the configured name of a key, or `None` if it is not trusted.
     pub fn name(&self, key: &PublicKey) -> Option<&str> {
         self.keys.iter().find(|trust_key| trust_key.key == *key).map(|trust_key| trust_key.name.as_str())

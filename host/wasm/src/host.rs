@@ -192,6 +192,11 @@ impl PluginHost {
         Some(PluginVersion { plugin: self.0.plugins.register(&version.plugin)?, host: Arc::clone(&self.0) })
     }
 
+    /// Removes a plugin. Calls through its existing handles fail until another version is activated.
+    pub fn deactivate(&self, kind: PluginKind, name: &str) {
+        self.0.plugins.unregister(kind, name);
+    }
+
     /// Returns the active version of a plugin.
     pub fn active(&self, kind: PluginKind, name: &str) -> Option<PluginVersion> {
         Some(PluginVersion {

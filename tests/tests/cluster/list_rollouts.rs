@@ -262,3 +262,35 @@ fn installed_lookup_must_be_copied_for_a_start_with_an_empty_data_directory() {
     node.delete_data();
     node.start_again();
 }
+
+#[test]
+fn the_file_of_a_lookup_runs_provisionally_without_a_quorum_and_yields_afterwards() {
+    let (dir, source) = (plugin_dir(LOOKUP, "fetches_members"), HttpTarget::open(200));
+    let members = [member_config(), member_config()];
+    source.set_body(&members.clone().map(|(_, address)| address).join("\n"));
+    let url = format!("http://127.0.0.1:{}/", source.port);
+    let mut nodes = members.map(|(config, _)| {
+        let config = config.text("lookup", "type", "guest").text("lookup.settings", "url", &url);
+        Node::with(with_plugins(config, &dir, "1s").set("cluster", "bootstrap-expect", "2"))
+    });
+    nodes.iter().for_each(wait_writable);
+    // A second version shows that the cluster has recorded one.
+    let rollouts = Rollouts { nodes: nodes.iter().collect(), manifest: LOOKUP };
+    let recorded = rollouts.install("fetches_members:first-three");
+    rollouts.wait_active(&recorded);
+
+    nodes[1].stop();
+    eventually(TIMEOUT, || {
+        let status = nodes[0].get("/nacos/v3/admin/muster/status").data();
+        ensure(status["writesPossible"]["ok"] == false, || status.to_string())
+    });
+    std::fs::write(dir.path().join("guest.wasm"), component("fetches_members:first-only")).expect("written");
+    let alone = Rollouts { nodes: vec![&nodes[0]], manifest: LOOKUP };
+    alone.wait_all(|status| status["obstacle"].as_str().is_some_and(|text| text.contains("provisionally")));
+    let file = alone.active();
+    assert_ne!(file, recorded);
+
+    nodes[1].start_again();
+    let rollouts = Rollouts { nodes: nodes.iter().collect(), manifest: LOOKUP };
+    rollouts.wait_paused(&file, &recorded, &json!({"kind": "lookup"}));
+}

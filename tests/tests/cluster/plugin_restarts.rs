@@ -30,13 +30,10 @@ fn write_plugin(directory: &TempDir, manifest: &str, guest: &str) {
     std::fs::rename(file("dropped.part"), file("dropped.wasm")).expect("renamed");
 }
 
-/// Waits until the node has refused the file and recorded that.
+/// Waits until the node has refused the file.
 #[track_caller]
 fn wait_refused(node: &Node) {
-    eventually(START_DEADLINE, || {
-        let is_recorded = node.data().join("plugins/wanted.json").exists();
-        ensure(is_recorded && node.log().contains("it is not signed"), || node.log())
-    });
+    eventually(START_DEADLINE, || ensure(node.log().contains("it is not signed"), || node.log()));
 }
 
 fn switch(node: &Node) -> Reply {
@@ -80,7 +77,7 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
     let inactive = format!("guest is not active on {other}");
     write_plugin(&directories[0], CHECK, "connects");
     wait_output(cluster.node(0), "plugin status guest", 0, &["the first version", &inactive]);
-    wait_output(cluster.node(0), "status", 0, &[&format!("{other} lacks guest (health-check)")]);
+    wait_output(cluster.node(0), "status", 0, &[&format!("{other} lacks trusted files of guest")]);
     cluster.node(0).post("/nacos/v1/ns/service?serviceName=cache").ok();
     wait_output(cluster.node(0), "service check cache guest", 0, &[&inactive]);
 
@@ -112,13 +109,13 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
         write_plugin(directory, &format!("{CHECK}# the second version"), "connects");
     }
     for node in cluster.all() {
-        wait_output(node, "plugin status guest", 0, &["shadow: runs", "active, replacing"]);
+        wait_output(node, "plugin status guest", 0, &["active, replacing"]);
     }
-    check_one_rollback_reaches_both(&mut cluster, other);
+    check_one_rollback_reaches_both(&mut cluster);
 }
 
-/// Sends every command to the first member, while `other` is down and after it has returned.
-fn check_one_rollback_reaches_both(cluster: &mut Cluster, other: &str) {
+/// A rollback needs a quorum, and can be repeated at each member with its digest.
+fn check_one_rollback_reaches_both(cluster: &mut Cluster) {
     let manifest = |node: &Node| {
         let plugins = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
         plugins[0]["versions"][0]["manifestSha256"].clone()
@@ -126,63 +123,29 @@ fn check_one_rollback_reaches_both(cluster: &mut Cluster, other: &str) {
     let roll_back = |node: &Node, options: &[&str], code: i32, text: &str| {
         let (found, output) = muster_at(node, &[&["plugin", "rollback", "guest"], options].concat());
         assert!(found == Some(code) && output.contains(text), "{options:?}: {output}");
-        output
     };
     let second = manifest(cluster.node(0));
+    let component = active_version(cluster.node(0));
+    let [component, manifest_digest] = [&component, &second].map(|digest| digest.as_str().expect("a digest"));
+    let digest = format!("{component}-{manifest_digest}");
     cluster.stop(1);
-    let output = roll_back(cluster.node(0), &[], 1, &format!("{other}: unreachable"));
-    let digest = output.split("--digest ").nth(1).and_then(|rest| rest.split('`').next()).expect("a digest");
-    let first = manifest(cluster.node(0));
-    assert_ne!(first, second);
-    let choices = roll_back(cluster.node(0), &[], 1, "nothing was rolled back");
-    let finish = format!("(already withdrawn), run `muster plugin rollback guest --digest {digest}`");
-    assert!(choices.contains(&finish) && choices.contains("(active), run"), "{choices}");
-    roll_back(cluster.node(0), &["--digest", digest], 1, "rolled nothing back");
+    let refused = cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollback?name=guest");
+    assert_eq!(refused.status, 503, "{refused:?}");
 
     cluster.revive(1);
     cluster.all().for_each(wait_writable);
-    assert_eq!(manifest(cluster.node(1)), second);
-    roll_back(cluster.node(0), &[], 0, "Withdrawn: ");
-    roll_back(cluster.node(0), &["--digest", digest], 0, "Nothing was rolled back");
+    roll_back(cluster.node(0), &["--digest", component], 1, "several versions");
+    roll_back(cluster.node(0), &["--digest", &digest], 0, "Withdrawn: ");
+    roll_back(cluster.node(1), &["--digest", &digest], 0, "Nothing was rolled back");
     roll_back(cluster.node(0), &["--digest", "0000000"], 1, "no known version");
     roll_back(cluster.node(0), &[], 1, "no previous version");
-    assert!(cluster.all().all(|node| manifest(node) == first));
-    wait_output(cluster.node(1), "plugin status guest", 0, &["rollback requested by"]);
-}
-
-#[test]
-fn a_second_rollback_does_not_undo_the_repair_of_a_member() {
-    let directories = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
-    write_plugin(&directories[0], CHECK, "connects");
-    let next = Cell::new(0);
-    let cluster = Cluster::start_with(2, |config| {
-        let directory = directories[next.replace(1)].path().to_string_lossy();
-        short_stages(config).text("plugins", "unsigned", "warn").text("plugins", "directory", &directory)
-    });
-    cluster.all().for_each(wait_writable);
-    let install = |index: usize, manifest: &str| {
-        let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(manifest));
-        let stored = cluster.node(index).send(&Request::new("POST", path).wasm(component("connects"))).data();
-        // A member that already runs the version must first have seen its rollout.
-        for node in [cluster.node(1), cluster.node(0)] {
-            eventually(START_DEADLINE, || {
-                let plugin = &node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0];
-                let is_installed = plugin["versions"][0]["manifestSha256"] == stored["manifestSha256"];
-                // Without instances, probation does not end.
-                let is_settled = plugin["rollout"].is_null() || plugin["rollout"]["stage"] == "probation";
-                ensure(is_installed && is_settled, || plugin.to_string())
-            });
-        }
-    };
-    let rollback = "/nacos/v3/admin/muster/plugins/rollback?name=guest";
-    install(0, &format!("{CHECK}# the faulty version"));
-    cluster.node(0).post(rollback).data();
-    // The second member never had the first version.
-    install(1, CHECK);
-    for node in cluster.all() {
-        let refused = node.post(rollback);
-        assert!(refused.body.contains("no previous version"), "{refused:?}");
-    }
+    assert!(cluster.all().all(|node| manifest(node) != second));
+    wait_output(
+        cluster.node(1),
+        "plugin status guest",
+        0,
+        &["an operator rolled it back", "muster plugin install"],
+    );
 }
 
 #[test]

@@ -302,7 +302,7 @@ fn subtly_wrong_checks_never_become_active() {
 }
 
 #[test]
-fn a_version_that_one_member_refuses_becomes_active_nowhere() {
+fn a_member_that_takes_no_unsigned_files_is_named_and_holds_no_rollout_back() {
     let nth = Cell::new(0);
     let cluster = Cluster::start_with(3, |config| {
         let config = fast_rollout(config);
@@ -315,16 +315,13 @@ fn a_version_that_one_member_refuses_becomes_active_nowhere() {
     wait_for_leader(&cluster, 3);
     install(cluster.node(0), "connects", "");
     eventually(ROLLOUT_TIMEOUT, || {
-        let output = versions(cluster.node(0))["failed"]["message"].as_str().unwrap_or_default().to_owned();
-        ensure(output.contains("it is not signed"), || format!("{output:?}"))
-    });
-    eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
-        let all_failed = |all: &Value| {
-            all["versions"].as_array().into_iter().flatten().all(|entry| entry["state"] == "failed")
-        };
-        ensure(seen.iter().all(all_failed), || format!("{seen:#?}"))
+        let is_active = seen[..2].iter().all(|plugin| plugin["versions"][0]["state"] == "active");
+        let is_named = seen[2]["obstacle"].as_str().is_some_and(|text| text.contains("the active version"));
+        ensure(is_active && is_named, || format!("{seen:#?}"))
     });
+    let stored = std::fs::read_dir(cluster.node(2).data().join("plugins")).into_iter().flatten().flatten();
+    assert!(stored.map(|file| file.path()).all(|file| file.extension().is_some_and(|end| end == "json")));
 }
 
 #[test]
@@ -339,7 +336,7 @@ fn concurrent_installations_of_one_version_activate_it() {
         });
         senders.map(|sender| sender.join().expect("it is sent"))
     });
-    assert!(stored.iter().any(|reply| reply.status == 200), "{stored:?}");
+    assert!(stored.iter().all(|reply| reply.status == 200), "{stored:?}");
     eventually(ROLLOUT_TIMEOUT, || {
         let seen = versions(&node);
         ensure(seen["versions"][0]["state"] == "active", || seen.to_string())
@@ -347,10 +344,10 @@ fn concurrent_installations_of_one_version_activate_it() {
 }
 
 /// Returns a directory with a version of `guest` signed by its `team.key`, and the public key.
-fn signed_plugin(version: &str) -> (TempDir, String) {
+fn signed_plugin(version: &str, manifest: &str) -> (TempDir, String) {
     let dir = TempDir::with_prefix("muster-signed-").expect("a temporary directory");
     std::fs::write(dir.path().join("guest.wasm"), component(version)).expect("written");
-    std::fs::write(dir.path().join("guest.toml"), MANIFEST).expect("written");
+    std::fs::write(dir.path().join("guest.toml"), manifest).expect("written");
     for args in [&["keygen", "team.key"][..], &["sign", "guest.wasm", "--key", "team.key"]] {
         run(Command::new(binary()).current_dir(&dir).arg("plugin").args(args), ROLLOUT_TIMEOUT);
     }
@@ -360,13 +357,14 @@ fn signed_plugin(version: &str) -> (TempDir, String) {
 
 /// Every member verifies the signature itself, wherever the files came from.
 #[test]
-fn signed_file_in_one_members_directory_activates_on_all() {
+fn signed_file_in_one_members_directory_activates_on_all_and_outlasts_its_key() {
     let ((signed_dir, key), dir) =
-        (signed_plugin("connects"), TempDir::new().expect("a temporary directory"));
+        (signed_plugin("connects", MANIFEST), TempDir::new().expect("a temporary directory"));
+    let (resigned_dir, new_key) = signed_plugin("connects", MANIFEST);
     let nth = Cell::new(0);
-    let cluster = Cluster::start_with(3, |config| {
+    let mut cluster = Cluster::start_with(3, |config| {
         let config = fast_rollout(config).text("plugins", "unsigned", "deny");
-        let config = config.set("plugins", "trust-keys", &json!([key]).to_string());
+        let config = config.set("plugins", "trust-keys", &json!([key, new_key]).to_string());
         match nth.replace(nth.get() + 1) {
             1 => config.text("plugins", "directory", &dir.path().to_string_lossy()),
             _ => config,
@@ -391,11 +389,42 @@ fn signed_file_in_one_members_directory_activates_on_all() {
     let refused = cluster.node(2).http().send(&unsigned);
     assert_eq!(refused.status, 400, "{refused:?}");
     assert!(refused.body.contains("it is not signed"), "{refused:?}");
+
+    let file = resigned_dir.path().join("guest.wasm");
+    let assert_ends = |node: &Node, args: &[&str], code: i32, text: &str| {
+        let (found, output) = muster_at(node, args);
+        assert!(found == Some(code) && output.contains(text), "{args:?}: {output}");
+    };
+    for node in cluster.all().take(2) {
+        assert_ends(node, &["plugin", "install", &file.to_string_lossy(), "--wait"], 0, "");
+    }
+    cluster.stop(2);
+    cluster.revive_with(2, |config| config.set("plugins", "trust-keys", &json!([new_key]).to_string()));
+    let plugin = versions(cluster.node(2));
+    assert!(plugin["versions"][0]["state"] == "active" && plugin["hasPrevious"] == false, "{plugin}");
+    cluster.wait_all_ready();
+    wait_for_leader(&cluster, 3);
+
+    let node = cluster.node(0);
+    node.post("/nacos/v1/ns/service?serviceName=user").ok();
+    assert_ends(node, &["service", "check", "user", "guest"], 0, "");
+    assert_ends(node, &["plugin", "remove", "guest"], 1, "it is used by cluster DEFAULT of service");
+    assert_ends(node, &["service", "check", "user", "TCP"], 0, "");
+    assert_ends(node, &["plugin", "remove", "guest"], 0, "Removed guest");
+    eventually(ROLLOUT_TIMEOUT, || {
+        let seen: Vec<Value> = cluster.all().map(versions).collect();
+        ensure(seen.iter().all(|plugin| plugin["versions"][0]["state"] == "withdrawn"), || {
+            format!("{seen:#?}")
+        })
+    });
+    assert_ends(node, &["plugin", "install", &file.to_string_lossy(), "--wait"], 0, "");
+    wait_all_active(&cluster, &sha256);
 }
 
 #[test]
 fn rollback_to_a_version_with_a_revoked_key_is_refused() {
-    let signed = [(); 2].map(|()| signed_plugin("connects"));
+    let signed = ["", "# the second version"]
+        .map(|comment| signed_plugin("connects", &format!("{MANIFEST}{comment}")));
     let trusting = |keys: Value| short_stages(Config::new()).set("plugins", "trust-keys", &keys.to_string());
     let mut node = Node::with(trusting(json!([signed[0].1, signed[1].1])));
     for (dir, _) in &signed {
@@ -417,8 +446,6 @@ fn rollback_to_a_version_with_a_revoked_key_is_refused() {
 fn copying_the_old_file_back_stops_the_rollout() {
     let dir = TempDir::new().expect("a temporary directory");
     let old = component("connects");
-    // An empty custom section changes only the digest.
-    let new = [&old[..], b"\x00\x02\x01x"].concat();
     let copy = |content: &[u8]| {
         std::fs::write(dir.path().join("next"), content).expect("written");
         std::fs::rename(dir.path().join("next"), dir.path().join("guest.wasm")).expect("renamed");
@@ -444,7 +471,8 @@ fn copying_the_old_file_back_stops_the_rollout() {
         })
     };
     for reaches_probation in [false, true] {
-        copy(&new);
+        // An empty custom section changes only the digest. A file that was rolled back would be ignored.
+        copy(&[&old[..], b"\x00\x02\x01", if reaches_probation { b"y" } else { b"x" }].concat());
         wait_for_stage("shadow");
         if reaches_probation {
             cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollout?name=guest&to=active").data();

@@ -18,10 +18,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const PLUGINS: &str = "/nacos/v3/admin/muster/plugins";
-const TIMEOUT: Duration = Duration::from_secs(180);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 
-const MASTER: &str = "role:master";
-const REPLICA: &str = "role:replica master_link:up";
+pub(crate) const MASTER: &str = "role:master";
+pub(crate) const REPLICA: &str = "role:replica master_link:up";
 const LOADING: &str = "-LOADING the dataset";
 /// The server closes the connection.
 const DOWN: &str = "";
@@ -30,13 +30,13 @@ const DOWN: &str = "";
 type WrongVersions = &'static [(&'static str, &'static str)];
 
 /// A server that answers one authenticated request per connection.
-struct Redis {
-    port: u16,
+pub(crate) struct Redis {
+    pub(crate) port: u16,
     reply: Arc<Mutex<&'static str>>,
 }
 
 impl Redis {
-    fn start(reply: &'static str) -> Self {
+    pub(crate) fn start(reply: &'static str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let (port, reply) = (listener.local_addr().expect("bound").port(), Arc::new(Mutex::new(reply)));
         let current = Arc::downgrade(&reply);
@@ -70,9 +70,8 @@ impl Drop for Redis {
 }
 
 /// One verdict causes a health transition, so that a single wrong one is visible.
-fn settings(config: Config, probation: &str) -> Config {
-    let mut config =
-        config.text("plugins", "unsigned", "warn").set("health", "rise", "1").set("health", "fall", "1");
+pub(crate) fn timers(config: Config, probation: &str) -> Config {
+    let mut config = config.set("health", "rise", "1").set("health", "fall", "1");
     for (key, value) in
         [("first-delay", "100ms"), ("first-spread", "100ms"), ("max-interval", "400ms"), ("timeout", "30s")]
     {
@@ -87,8 +86,12 @@ fn settings(config: Config, probation: &str) -> Config {
     config.text("plugins.rollout", "probation", probation)
 }
 
+fn settings(config: Config, probation: &str) -> Config {
+    timers(config, probation).text("plugins", "unsigned", "warn")
+}
+
 /// One plugin name, and the service of the same name that it checks, as some nodes see them.
-struct Plugin<'a> {
+pub(crate) struct Plugin<'a> {
     letter: char,
     name: String,
     nodes: Vec<&'a Node>,
@@ -97,7 +100,7 @@ struct Plugin<'a> {
 }
 
 impl<'a> Plugin<'a> {
-    fn new(letter: char, nodes: impl IntoIterator<Item = &'a Node>) -> Self {
+    pub(crate) fn new(letter: char, nodes: impl IntoIterator<Item = &'a Node>) -> Self {
         Self {
             letter,
             name: format!("redis-{letter}"),
@@ -106,14 +109,14 @@ impl<'a> Plugin<'a> {
         }
     }
 
-    fn manifest(&self) -> String {
+    pub(crate) fn manifest(&self) -> String {
         let name = &self.name;
         format!(
             "[plugin]\nname = \"{name}\"\nkind = \"health-check\"\n[grants]\ndial = true\n[limits]\ncpu = \"1s\"\n"
         )
     }
 
-    fn component(&self, variant: &str) -> Vec<u8> {
+    pub(crate) fn component(&self, variant: &str) -> Vec<u8> {
         component(&format!("redis_like:{}{variant}", self.letter))
     }
 
@@ -137,7 +140,7 @@ impl<'a> Plugin<'a> {
 
     /// Waits until the condition holds on all nodes, and returns the last one's status.
     #[track_caller]
-    fn wait(&self, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn wait(&self, condition: impl Fn(&Value) -> bool) -> Value {
         eventually(TIMEOUT, || {
             let status =
                 |node: &&Node| node.get(format!("{PLUGINS}/versions?name={}", self.name)).data()[0].clone();
@@ -174,7 +177,7 @@ impl<'a> Plugin<'a> {
         format!("serviceName={}&ip=127.0.0.1&port={}&ephemeral=false", self.name, server.port)
     }
 
-    fn register(&self, servers: &[Redis]) {
+    pub(crate) fn register(&self, servers: &[Redis]) {
         let (node, name) = (self.nodes[0], &self.name);
         node.post(format!("/nacos/v1/ns/service?serviceName={name}")).ok();
         let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
@@ -195,7 +198,7 @@ impl<'a> Plugin<'a> {
     }
 
     #[track_caller]
-    fn wait_healthy(&self, expected: usize) {
+    pub(crate) fn wait_healthy(&self, expected: usize) {
         eventually(TIMEOUT, || {
             let list = self.nodes[0]
                 .get(format!("/nacos/v3/admin/ns/instance/list?serviceName={}", self.name))
@@ -474,11 +477,11 @@ fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
     plugin.wait(|status| status["rollout"].is_null());
     plugin.wait_healthy(0);
 
-    assert_eq!(plugin.cli(&["rollout", "redis-a", "--to", "active"]).0, Some(1));
+    assert_eq!(plugin.cli(&["rollout", "redis-a", "--to", "active"]).0, Some(0), "as a script repeats it");
     let (_, output) = plugin.cli(&["rollback", "redis-a"]);
     assert!(output.contains("differences accepted by") && output.contains("\n  rolled back "), "{output}");
     for text in ["promoted", "without further tests", "failed"] {
-        assert!(!output.contains(text), "a refused command leaves no entry: {output}");
+        assert!(!output.contains(text), "a command without effect leaves no entry: {output}");
     }
 }
 

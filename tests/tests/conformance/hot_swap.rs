@@ -261,24 +261,24 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
     watcher.assert_no_flips();
 }
 
-/// A quarantined plugin must cause no health transitions in any version. Without an active version to compare
-/// with, the candidate's verdicts do not advance the rollout.
+/// A quarantined version gives no verdicts to compare with, so shadow would never end.
 #[test]
-fn candidate_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
+fn fix_for_a_quarantined_check_is_compared_on_the_test_cases_and_ends_the_quarantine() {
     let (dir, upload_dir) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
     let config = config(dir.path()).set("plugins.rollout", "shadow-runs", "1");
     let (node, target) = (Node::with(config), LineTarget::open(LineScript::Hang));
     set_checker(&node, SERVICE, target.port, r#"{"type":"guest"}"#);
     plugin_ok(&node, &["quarantine", "guest"]);
     register(&node);
-    plugin_ok(&node, &["install", &write_guest(upload_dir.path(), "connects").to_string_lossy()]);
-    eventually(COMMAND_TIMEOUT, || {
-        let rollout = versions(&node)["rollout"].clone();
-        ensure(rollout["stage"] == "shadow" && rollout["answers"].as_u64() > Some(50), || rollout.to_string())
-    });
+    let install = |version: &str| {
+        plugin(&node, &["install", &write_guest(upload_dir.path(), version).to_string_lossy(), "--wait"])
+    };
+    let (succeeded, output) = install("does_nothing");
+    assert!(!succeeded && output.contains("a target that refuses connections would be healthy"), "{output}");
     assert_eq!(healthy_count(&node), 0);
     assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
-    plugin_ok(&node, &["rollout", "guest"]);
+    let (succeeded, output) = install("connects");
+    assert!(succeeded && !output.contains("shadow"), "{output}");
     eventually(COMMAND_TIMEOUT, || {
         ensure(healthy_count(&node) == usize::from(INSTANCES), || healthy_count(&node).to_string())
     });

@@ -40,3 +40,30 @@ fn candidate_that_loses_members_is_stopped_before_use() {
         ensure(is_new, || all.to_string())
     });
 }
+
+#[test]
+fn a_file_replaces_a_recorded_lookup_that_prevents_the_start() {
+    let dir = TempDir::with_prefix("muster-lookups-").expect("a temporary directory");
+    let write_guest = |variant: &str| {
+        let wasm = component(&format!("names_members:{variant}"));
+        std::fs::write(dir.path().join("guest.wasm"), wasm).expect("written");
+    };
+    let manifest = "[plugin]\nname = \"guest\"\nkind = \"member-lookup\"\n";
+    std::fs::write(dir.path().join("guest.toml"), manifest).expect("written");
+    write_guest("strict");
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy());
+    let mut node = Node::with(config.clone());
+    let wait_recorded = |node: &Node| {
+        eventually(Duration::from_secs(60), || {
+            let index = std::fs::read_to_string(node.data().join("plugins/wanted.json")).unwrap_or_default();
+            ensure(index.contains(r#""isProvisional": false"#), || index)
+        });
+        node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0]["versions"][0]["sha256"]
+            .clone()
+    };
+    let refusing = wait_recorded(&node);
+    node.stop();
+    write_guest("honest");
+    node.start_again_with(config.text("lookup", "type", "guest"));
+    assert_ne!(wait_recorded(&node), refusing);
+}

@@ -28,6 +28,7 @@ routes! {
     PromotePlugin: Post "/v3/admin/muster/plugins/rollout", Write Plugins => String;
     RollBackPlugin: Post "/v3/admin/muster/plugins/rollback", Write Plugins => String;
     WithdrawPluginVersion: Post "/v3/admin/muster/plugins/withdraw", Write Plugins => String;
+    RemovePlugin: Post "/v3/admin/muster/plugins/remove", Write Plugins => String;
     QuarantinePlugin: Post "/v3/admin/muster/plugins/quarantine", Write Plugins => String;
     ListPluginGrants: Get "/v3/admin/muster/plugins/grants", Read Plugins => Vec<PluginGrants>;
     GrantPluginAccess: Post "/v3/admin/muster/plugins/grant", Write Plugins => PluginGrants;
@@ -64,6 +65,7 @@ types! {
     ///
     /// The body is the component. Responds once the version is stored. If it requests more than the active
     /// one, it is rolled back with `failed.approve` set; send it again with that digest.
+    /// Safe to repeat. Installing the active version discards any candidate, and replaces its signature.
     pub struct InstallPlugin {
         /// The text of `NAME.toml`.
         pub manifest: Verbatim,
@@ -76,6 +78,9 @@ types! {
     pub struct InstalledPlugin {
         pub sha256: String,
         pub manifest_sha256: String,
+        /// Omitted if it has no signature.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub signature_sha256: Option<String>,
     }
 
     /// Identifies a plugin.
@@ -117,6 +122,12 @@ types! {
         pub plugin: PluginParams,
         /// At least 7 digits of its `sha256`. If versions share that, append `-` and the `manifestSha256`.
         pub digest: String,
+    }
+
+    /// Remove all versions of a plugin that is not in use, on all members.
+    pub struct RemovePlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
     }
 
     /// Stop calling a plugin on all members, or release it.

@@ -52,8 +52,7 @@ types! {
         /// Null if the member did not report them; releases before 0.6.0 do not.
         #[serde(default)]
         pub skipped_files: Option<Vec<SkippedPluginFile>>,
-        /// Whether the member rolls out one of these plugins by itself, and not through Raft.
-        /// Only the responding member reports it, since 0.6.0, for plugins that had a rollout.
+        /// False since 0.8.0. A responding member of 0.7.0 says whether it rolls out a plugin by itself.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub local_rollout: Option<bool>,
     }
@@ -85,6 +84,9 @@ types! {
         pub rollout: Option<Rollout>,
         /// The latest rollback.
         pub failed: Option<PluginRollback>,
+        /// The reason why this member does not follow the cluster, in English and without its subject.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub obstacle: Option<String>,
         /// Whether a rollback is possible.
         pub has_previous: bool,
         /// SHA-256 of the previous version; null if it is bundled.
@@ -111,6 +113,9 @@ types! {
         pub summary: Option<String>,
         pub settings: Option<Vec<PluginSetting>>,
         pub permissions: Option<Vec<PluginPermission>>,
+        /// For the active version, the SHA-256 of each signature file that this member has and accepts.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub signatures: Option<Vec<String>>,
         /// Oldest first.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub story: Option<Vec<PluginHistoryEntry>>,

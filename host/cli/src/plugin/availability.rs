@@ -76,8 +76,15 @@ pub(super) fn warnings(members: &[MemberPlugins]) -> Vec<String> {
     missing.chain(member_warnings(members)).collect()
 }
 
+/// Describes why members do not run what the cluster has decided.
+pub(super) fn obstacles(members: &[MemberPlugins]) -> impl Iterator<Item = String> {
+    members.iter().flat_map(|one| {
+        plugins(one).iter().filter_map(|plugin| Some(format!("{} {}", one.member, plugin.obstacle.as_ref()?)))
+    })
+}
+
 fn member_warnings(members: &[MemberPlugins]) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines: Vec<_> = obstacles(members).collect();
     for MemberPlugins { member, error, skipped_files, .. } in members {
         lines.extend(error.iter().map(|error| format!("the plugins of {member} are not known: {error}")));
         let files = skipped_files.iter().flatten();

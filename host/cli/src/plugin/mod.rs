@@ -1,7 +1,7 @@
 //! `muster plugin`: manages the plugins of a running node. The tools for authors are in `muster-authoring`.
 
 mod availability;
-mod decision;
+mod confirmation;
 mod filters;
 mod grants;
 mod labels;
@@ -18,7 +18,7 @@ use clap::Subcommand;
 pub(super) enum Command {
     #[command(flatten)]
     Authoring(muster_authoring::Command),
-    /// Install a new version on a running node and start its rollout
+    /// Make a version the wanted one on all members, through a rollout; safe to repeat
     Install(versions::InstallArgs),
     /// Accept the differences of a paused candidate, so that its rollout continues
     Accept(versions::PluginNameArgs),
@@ -26,6 +26,8 @@ pub(super) enum Command {
     Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version
     Rollback(versions::RollbackArgs),
+    /// Remove all versions of a plugin that is not in use, on all members
+    Remove(versions::PluginNameArgs),
     /// Stop calling a plugin until --release; its instances keep their current health
     Quarantine(versions::QuarantineArgs),
     /// Grant a health check access to hosts and secrets, on all members
@@ -84,6 +86,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Accept(plugin) => versions::accept(&plugin),
         Command::Rollout(promote) => versions::promote(&promote),
         Command::Rollback(plugin) => versions::rollback(&plugin),
+        Command::Remove(plugin) => versions::remove(&plugin),
         Command::Quarantine(quarantine) => versions::quarantine(&quarantine),
         Command::Grant(grant) => grants::grant(&grant),
         Command::Revoke(revoke) => grants::revoke(&revoke),

@@ -1,10 +1,12 @@
-//! `muster plugin install|accept|rollout|rollback|quarantine|status`: manages plugin versions on
+//! `muster plugin install|accept|rollout|rollback|remove|quarantine|status`: manages plugin versions on
 //! a running node.
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
-use super::decision::{Decision, in_use_now, read_members, rollback_summary, withdrawn};
+use super::confirmation::{
+    confirm, have_one_version, have_signature, in_use_now, read_members, rollback_summary, withdrawn,
+};
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
@@ -14,7 +16,7 @@ use muster_api::common::Verbatim;
 use muster_api::plugins::{
     AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, MemberPlugins,
     PluginParams, PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin,
-    QuarantinePlugin, RollBackPlugin, WithdrawPluginVersion,
+    QuarantinePlugin, RemovePlugin, RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_rollout::PluginPackage;
 use std::path::PathBuf;
@@ -98,15 +100,6 @@ impl PluginNameArgs {
         PluginParams { name: self.name.clone(), kind: self.kind.clone() }
     }
 
-    /// Sends a decision on a rollout, and fails unless it has reached every member.
-    fn decide(&self, command: &impl Route, decision: Decision) -> Result<u8, Failure> {
-        runtime()?.block_on(async {
-            self.server.call(command).await?;
-            let members = decision.confirm(&self.server, &self.name, self.kind.as_deref()).await?;
-            self.print_first(&members)
-        })
-    }
-
     /// Sends a rollback, and says what it has changed.
     fn roll_back(&self, command: &impl Route) -> Result<u8, Failure> {
         let kind = self.kind.as_deref();
@@ -121,12 +114,15 @@ impl PluginNameArgs {
                 print_line(&in_use_now(&after));
             }
             result?;
-            let mut members = Decision::RollBack.confirm(&self.server, &self.name, kind).await?;
+            let advice =
+                format!("`muster plugin status {} --cluster` says what each member lacks.", self.name);
+            let mut members = confirm(&self.server, (&self.name, kind), have_one_version, &advice).await?;
             let summary = rollback_summary(&before, &members);
             // The responding member may never have had the version.
             members.sort_by_key(|one| availability::plugins(one).iter().find_map(withdrawn).is_none());
             let code = self.print_first(&members)?;
             print_line(&summary);
+            availability::obstacles(&members).for_each(warn);
             Ok(code)
         })
     }
@@ -136,7 +132,7 @@ impl PluginNameArgs {
         self.print(members.iter().map(availability::plugins).find(|all| !all.is_empty()).unwrap_or_default())
     }
 
-    /// Sends a command that is always replicated, and prints the plugin's resulting status.
+    /// Sends a command, and prints the plugin's resulting status.
     fn send(&self, command: &impl Route) -> Result<u8, Failure> {
         runtime()?.block_on(async {
             self.server.call(command).await?;
@@ -169,11 +165,15 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
         print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
-        if request.signature.is_none() && (install.wait || install.approve.is_some()) {
-            Decision::Install.confirm(server, &name, Some(kind.world())).await?;
-        }
         if install.wait {
-            return wait_for_rollout(server, &name, kind.world(), &stored).await;
+            let code = wait_for_rollout(server, &name, kind.world(), &stored).await?;
+            if code == exit::OK && stored.signature_sha256.is_some() {
+                let advice =
+                    "A member does not accept the signature. Add its key to plugins.trust-keys on all.";
+                confirm(server, (&name, Some(kind.world())), |all| have_signature(all, &stored), advice)
+                    .await?;
+            }
+            return Ok(code);
         }
         print_line(&format!(
             "Follow the rollout with `muster plugin status {name} --server {}`.",
@@ -209,7 +209,14 @@ async fn wait_for_rollout(
                 printed.push(line);
             }
         }
+        if installed.is_none()
+            && let Some(obstacle) = plugin.obstacle.clone().filter(|text| *text != last)
+        {
+            warn(format!("the node {obstacle}"));
+            last = obstacle;
+        }
         match installed.map(|version| version.state) {
+            None if plugin.obstacle.is_some() => {}
             Some(State::Active | State::Quarantined) => return Ok(exit::OK),
             Some(State::Failed | State::Withdrawn) => {
                 // Older nodes report no history.
@@ -260,11 +267,11 @@ fn unknown_plugin(name: &str) -> Failure {
 }
 
 pub(super) fn accept(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.decide(&AcceptPlugin { plugin: plugin.params() }, Decision::Accept)
+    plugin.send(&AcceptPlugin { plugin: plugin.params() })
 }
 
 pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Failure> {
-    plugin.decide(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) }, Decision::Promote)
+    plugin.send(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) })
 }
 
 pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result<u8, Failure> {
@@ -272,6 +279,12 @@ pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result
         return plugin.roll_back(&RollBackPlugin { plugin: plugin.params() });
     };
     plugin.roll_back(&WithdrawPluginVersion { plugin: plugin.params(), digest })
+}
+
+pub(super) fn remove(plugin: &PluginNameArgs) -> Result<u8, Failure> {
+    runtime()?.block_on(plugin.server.call(&RemovePlugin { plugin: plugin.params() }))?;
+    print_line(&format!("Removed {}. Delete its files from plugins.directory, if it has any.", plugin.name));
+    Ok(exit::OK)
 }
 
 pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {

@@ -5,7 +5,7 @@ mod versions;
 
 use crate::grants::PluginGrants;
 use crate::{RolloutContext, RolloutHandle, VersionReporter};
-use muster_cluster::{MemberClient, MemberRoster};
+use muster_cluster::MemberRoster;
 use muster_protocols::http::HttpRoutes;
 
 /// Shared state of the routes.
@@ -20,8 +20,6 @@ pub struct PluginApi {
     pub plugin_status: VersionReporter,
     /// The member list.
     pub members: MemberRoster,
-    /// Sends requests to the other members.
-    pub peers: MemberClient,
 }
 
 /// Registers the routes.

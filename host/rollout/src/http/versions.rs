@@ -1,26 +1,28 @@
 //! `/v3/admin/muster/plugins`: lists plugins and controls their rollouts.
 
 use super::PluginApi;
-use crate::rollback_target::{self, RollbackTarget};
-use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, SKIPPED_FILES, VersionsRequest};
+use crate::handle::RolloutRequest;
+use crate::plugins::PluginIdentity;
+use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, SKIPPED_FILES, VersionsRequest};
 use bytes::Bytes;
 use muster_api::plugins::{
     AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
-    PluginParams, PluginVersionList, PluginVersions, PromotePlugin, QuarantinePlugin, RollBackPlugin,
-    WithdrawPluginVersion,
+    PluginParams, PluginVersionList, PluginVersions, PromotePlugin, QuarantinePlugin, RemovePlugin,
+    RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::plugin::PluginKind;
 use muster_protocols::http::{ApiError, HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
-use muster_raft::AuditContext;
+use muster_raft::ProposeError;
 use muster_trust as trust;
 use std::time::Duration;
 
 /// Timeout of a request to another member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Keeps a lost quorum from delaying the response to a rollback.
-const AUDIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Interval and number of the retries with which a command outlasts an election.
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const ELECTION_POLLS: u32 = 25;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     route!(table, V3, ListPlugins => plugins);
@@ -30,6 +32,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     route!(table, V3, AcceptPlugin => async accept);
     route!(table, V3, RollBackPlugin => async roll_back);
     route!(table, V3, WithdrawPluginVersion => async withdraw);
+    route!(table, V3, RemovePlugin => async remove);
     route!(table, V3, QuarantinePlugin => async quarantine);
 }
 
@@ -82,15 +85,13 @@ async fn cluster_versions(
         }
     });
     let others = futures_util::future::join_all(requests).await;
-    let views = call.app.rollouts.views();
-    let listed = views.iter().filter(|view| request.name.as_ref().is_none_or(|name| *name == view.name));
     let local_entry = MemberPlugins {
         member: call.app.members.address().to_string(),
         state: members.first().map(|member| member.state.as_str().into()),
         plugins: Some(local),
         error: None,
         skipped_files: Some(call.app.plugin_status.skipped_files(request.name.as_deref())),
-        local_rollout: listed.map(|view| view.is_local).max(),
+        local_rollout: Some(false),
     };
     std::iter::once(local_entry).chain(others).collect()
 }
@@ -117,8 +118,12 @@ async fn install(
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
     let digests = package.digests();
     let install = RolloutRequest::Install { package: Box::new(package), approved: request.approve };
-    call.app.rollouts.submit(identity, install).await?;
-    Ok(InstalledPlugin { sha256: digests.component, manifest_sha256: digests.manifest })
+    execute(call.app, identity, install).await?;
+    Ok(InstalledPlugin {
+        sha256: digests.component,
+        manifest_sha256: digests.manifest,
+        signature_sha256: digests.signature,
+    })
 }
 
 async fn promote(call: &HttpCall<'_, PluginApi>, request: PromotePlugin) -> Result<String, ApiError> {
@@ -135,89 +140,18 @@ async fn accept(call: &HttpCall<'_, PluginApi>, request: AcceptPlugin) -> Result
 }
 
 async fn roll_back(call: &HttpCall<'_, PluginApi>, request: RollBackPlugin) -> Result<String, ApiError> {
-    roll_back_version(call, request.plugin, None).await
+    submit(call, request.plugin, RolloutRequest::RollBack(None)).await
 }
 
 async fn withdraw(
     call: &HttpCall<'_, PluginApi>,
     request: WithdrawPluginVersion,
 ) -> Result<String, ApiError> {
-    roll_back_version(call, request.plugin, Some(&request.digest)).await
+    submit(call, request.plugin, RolloutRequest::RollBack(Some(request.digest))).await
 }
 
-/// Withdraws the version with this digest, or else the latest one, on all members.
-async fn roll_back_version(
-    call: &HttpCall<'_, PluginApi>,
-    plugin: PluginParams,
-    digest: Option<&str>,
-) -> Result<String, ApiError> {
-    let PluginApi { rollouts, peers, plugin_status, .. } = call.app;
-    let name = plugin.name.clone();
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, &name))?;
-    let own = plugin_status.versions(Some(&name));
-    let is_replicated = plugin_id(&plugin, &own).is_ok_and(|(kind, _)| {
-        rollouts.views().iter().any(|view| view.kind == kind && view.name == name && !view.is_local)
-    });
-    if is_replicated || peers.is_standalone() {
-        let identity = plugin_id(&plugin, &own)?;
-        let target = select_target(&identity, &own, digest, true)?.filter(|_| digest.is_some());
-        rollouts.submit(identity, RolloutRequest::RollBack(target)).await?;
-        return Ok("ok".into());
-    }
-    let request = VersionsRequest { name: Some(name.clone()) };
-    let members = peers.gather(PLUGIN_VERSIONS, &request, std::future::ready(Some(own))).await;
-    let all: Vec<PluginVersions> = members.value.iter().flat_map(|member| member.value.clone()).collect();
-    let identity = plugin_id(&plugin, &all)?;
-    let target = select_target(&identity, &all, digest, members.missing.is_empty())?;
-    let target = target.ok_or(RolloutError::NoPrevious { name })?;
-    let reports: Vec<_> = members
-        .value
-        .iter()
-        .map(|one| (one.member.as_str(), one.value.iter().any(|plugin| target.is_used_by(plugin))))
-        .collect();
-    let version = target.describe(&all.iter().collect::<Vec<_>>());
-    let result = rollouts.withdraw_everywhere(peers, identity, target, &version, &reports).await;
-    if let Err(RolloutError::RollbackUnfinished { name, digest, .. }) = &result {
-        audit_unfinished(call.app, name, digest).await;
-    }
-    result?;
-    Ok("ok".into())
-}
-
-/// Records a rollback that some members may have executed. The front end audits only successful requests.
-async fn audit_unfinished(api: &PluginApi, name: &str, digest: &str) {
-    let Some(audit) = AuditContext::current() else { return };
-    let note = format!("unfinished rollback of the plugin {name}, version {digest}");
-    let write = tokio::time::timeout(AUDIT_TIMEOUT, api.context.store.audit_note(audit, &note));
-    if !matches!(write.await, Ok(Ok(()))) {
-        tracing::warn!(plugin = name, digest, "failed to write an unfinished rollback to the audit log");
-    }
-}
-
-/// Returns `None` if only a bundled version is in use, or none.
-fn select_target(
-    (kind, name): &(PluginKind, String),
-    reports: &[PluginVersions],
-    digest: Option<&str>,
-    have_all_reported: bool,
-) -> Result<Option<RollbackTarget>, RolloutError> {
-    let members: Vec<_> = reports.iter().filter(|plugin| plugin.kind == kind.world()).collect();
-    let mut found = match digest {
-        Some(digest) => rollback_target::by_digest(&members, digest),
-        None => rollback_target::by_default(&members, have_all_reported),
-    };
-    let name = name.clone();
-    match found.len() {
-        0 if digest.is_some() => Err(RolloutError::UnknownDigest { name }),
-        0 | 1 => Ok(found.pop_first()),
-        _ => {
-            let choice = |one: &RollbackTarget| {
-                format!("for {}, run `muster plugin rollback {name} --digest {one}`", one.describe(&members))
-            };
-            let choices = found.iter().map(choice).collect();
-            Err(RolloutError::AmbiguousVersion { name, choices, have_all_reported })
-        }
-    }
+async fn remove(call: &HttpCall<'_, PluginApi>, request: RemovePlugin) -> Result<String, ApiError> {
+    submit(call, request.plugin, RolloutRequest::Remove).await
 }
 
 async fn quarantine(call: &HttpCall<'_, PluginApi>, request: QuarantinePlugin) -> Result<String, ApiError> {
@@ -229,10 +163,27 @@ async fn submit(
     plugin: PluginParams,
     request: RolloutRequest,
 ) -> Result<String, ApiError> {
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &plugin.name))?;
     let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
-    call.app.rollouts.submit(identity, request).await?;
+    execute(call.app, identity, request).await?;
     Ok("ok".into())
+}
+
+/// Runs a request on the current row. An outdated one could make it seem that there is nothing to do.
+async fn execute(
+    api: &PluginApi,
+    identity: PluginIdentity,
+    request: RolloutRequest,
+) -> Result<(), RolloutError> {
+    let mut polls = 0;
+    while let Err(error) = api.context.sync_desired().await {
+        if polls == ELECTION_POLLS || !matches!(error, ProposeError::NoLeader) {
+            return Err(error.into());
+        }
+        polls += 1;
+        tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
+    }
+    api.rollouts.submit(identity, request).await
 }
 
 /// Resolves a name and an optional kind to one of the `known` plugins.

@@ -3,19 +3,19 @@
 //! Startup, the lookup switch, `muster check-config` and `muster plugin list` all use [`PluginSelection`], so
 //! they agree.
 //!
-//! - The active version stays active. Another version in `plugins.directory` goes through a rollout.
-//! - A file is used without a rollout if the node has never seen its plugin, or if the settings name the
-//!   plugin and no version of it is active.
+//! - The recorded version stays active. Another version in `plugins.directory` goes through a rollout.
+//! - Without one, a file runs provisionally if it is new to the node, or if the settings name its plugin.
 //! - An unusable or untrusted file is skipped. That is an error only if the settings name its plugin.
 
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
 use crate::plugins::{self, PluginComponent, PluginIdentity, PluginsError};
 use crate::version_store::{PluginEntry, PluginStore};
 use muster_core::plugin::PluginKind;
+use muster_core::rollout::PluginDigests;
 use muster_settings::Settings;
 use muster_trust::{TrustPolicy, sha256};
 use muster_wasm::PluginHost;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
@@ -26,10 +26,10 @@ pub struct PluginSelection {
     pub components: Vec<PluginComponent>,
     /// The files of `plugins.directory` that are not used.
     pub skipped: Vec<SkippedFile>,
-    /// The plugins of the admitted files.
-    admitted: BTreeSet<PluginIdentity>,
-    /// Selected files that the data directory does not have yet.
-    new_files: BTreeMap<PluginIdentity, PluginPackage>,
+    /// The file of the configured lookup, if another version of it is selected.
+    pub lookup_file: Option<PluginPackage>,
+    /// The trusted files of `plugins.directory`.
+    files: BTreeMap<PluginIdentity, PluginPackage>,
     store: PluginStore,
 }
 
@@ -67,30 +67,37 @@ impl PluginSelection {
         let mut selection = Self {
             components: Vec::new(),
             skipped: Vec::new(),
-            admitted: BTreeSet::new(),
-            new_files: BTreeMap::new(),
+            lookup_file: None,
+            files: BTreeMap::new(),
             store,
         };
         let files = selection.read_directory(settings)?;
-        let files = selection.admit_files(files, &trust);
-        selection.admitted = files.keys().cloned().collect();
-        selection.forget_removed(&files, settings);
+        selection.files = selection.admit_files(files, &trust);
+        selection.forget_removed(settings);
 
         let bundled = plugins::bundled()?;
         let mut active: BTreeMap<_, _> = bundled.into_iter().map(|item| (item.identity(), item)).collect();
-        let bundled: Vec<PluginIdentity> =
-            active.keys().filter(|identity| !plugins::is_overridable(identity)).cloned().collect();
-        active.extend(selection.stored_versions(&files, &trust)?);
-        for (identity, package) in files {
-            let is_named = named_plugins(settings).any(|(_, named)| named == identity);
-            let is_needed = is_named && !active.contains_key(&identity);
-            if is_needed || selection.is_unseen(&package, bundled.contains(&identity)) {
-                selection.store.entry(&identity, VersionOrigin::Directory).activate_file(package.digests());
+        active.extend(selection.recorded_versions(&trust)?);
+        for (identity, package) in &selection.files {
+            let has_version = active.contains_key(identity);
+            let is_known = selection.store.get(identity).is_some();
+            let digests = package.digests();
+            let version = digests.id();
+            let entry = selection.store.entry(identity);
+            entry.add_files(digests, VersionOrigin::of_file(package, &trust, settings.is_clustered()));
+            if entry.active.as_ref() == Some(&version) {
+                continue;
+            }
+            let is_lookup = *identity == (PluginKind::MemberLookup, settings.lookup.kind.clone());
+            let is_needed = !has_version && named_plugins(settings).any(|(_, named)| named == *identity);
+            // A bundled version that has run here is a recorded one.
+            let is_new =
+                !(has_version && is_known) && entry.handled_file.iter().all(|file| !file.is(&version));
+            if is_needed || is_new || (is_lookup && entry.is_provisional) {
+                entry.run_file(version);
                 active.insert(identity.clone(), package.component.clone());
-                selection.new_files.insert(identity, package);
-            } else if !active.contains_key(&identity) && selection.was_rolled_back(&package) {
-                let error = PluginsError::RolledBack { path: package.component.origin.clone() };
-                selection.skipped.push(SkippedFile::new(&package, error));
+            } else if is_lookup {
+                selection.lookup_file = Some(package.clone());
             }
         }
 
@@ -104,7 +111,7 @@ impl PluginSelection {
         Ok(selection)
     }
 
-    /// Loads the plugins into `host` and stores the files of new ones.
+    /// Loads the plugins into `host` and stores the files of the plugin directory.
     ///
     /// The caller saves the result once the node has started: a version that prevents startup must not count
     /// as active, or replacing its file would not help.
@@ -121,25 +128,31 @@ impl PluginSelection {
                 version.set_disabled(true);
             }
         }
-        self.store_new_files()
+        self.store_files()
     }
 
-    fn store_new_files(self) -> Result<PluginStore, PluginsError> {
-        for package in self.new_files.values() {
+    fn store_files(self) -> Result<PluginStore, PluginsError> {
+        for package in self.files.values() {
             self.store.store(package)?;
         }
         Ok(self.store)
     }
 
-    /// Removes and returns the file of a plugin, if it is selected and not recorded as active yet.
-    pub fn take_new(&mut self, identity: &PluginIdentity) -> Option<PluginPackage> {
-        self.new_files.remove(identity)
+    /// Returns the file of a plugin, if it is selected provisionally.
+    pub fn provisional_file(&self, identity: &PluginIdentity) -> Option<&PluginPackage> {
+        let active = self.store.get(identity).filter(|entry| entry.is_provisional)?.active.as_ref()?;
+        self.files.get(identity).filter(|file| file.digests().is(active))
+    }
+
+    /// Returns what the rollouts waited for when the node last ran, as sentences about the node.
+    pub fn notices(&self) -> impl Iterator<Item = &str> {
+        self.store.all().filter_map(|(_, entry)| entry.notice.as_deref())
     }
 
     /// Returns whether `plugins.directory` has a file of this plugin, even a skipped one.
     pub fn has_file(&self, identity: &PluginIdentity) -> bool {
-        self.admitted.contains(identity)
-            || self.store.get(identity).is_some_and(|entry| entry.directory_file.is_some())
+        self.files.contains_key(identity)
+            || self.store.get(identity).is_some_and(|entry| entry.handled_file.is_some())
             || self.skipped.iter().any(|file| file.contains(identity))
     }
 
@@ -164,7 +177,7 @@ impl PluginSelection {
             }
         }
         packages.sort_by_cached_key(|package| {
-            let last = self.entry(package).and_then(|entry| entry.directory_file.as_ref());
+            let last = self.store.get(&package.component.identity()).and_then(PluginEntry::last_file);
             last.is_none_or(|last| last.component != package.digests().component)
         });
         let mut files = BTreeMap::<PluginIdentity, PluginPackage>::new();
@@ -206,90 +219,95 @@ impl PluginSelection {
         admitted
     }
 
-    /// Removes the entries of directory plugins whose file is gone. An unidentified file may be a partially
-    /// copied update of any of them, so none is removed while one exists.
-    fn forget_removed(&mut self, files: &BTreeMap<PluginIdentity, PluginPackage>, settings: &Settings) {
-        let has_file = |identity: &PluginIdentity| {
+    /// Forgets the versions that came from a file that is gone. An unidentified file may be a partially
+    /// copied update of any plugin, so nothing is forgotten while one exists.
+    fn forget_removed(&mut self, settings: &Settings) {
+        self.store.retain(|identity, entry| {
             let may_contain =
                 |file: &SkippedFile| file.plugin.as_ref().is_none_or(|plugin| plugin == identity);
-            files.contains_key(identity) || self.skipped.iter().any(may_contain)
-        };
-        self.store.retain(|identity, entry| {
-            entry.origin == VersionOrigin::Installed
-                || (has_file(identity) && !plugins::is_reserved(identity, settings))
+            let has_file = self.files.contains_key(identity) || self.skipped.iter().any(may_contain);
+            if has_file && !plugins::is_reserved(identity, settings) {
+                return true;
+            }
+            entry.stored.retain(|files| files.origin == VersionOrigin::Installed);
+            if entry.active.iter().any(|active| entry.digests().all(|files| !files.is(active))) {
+                entry.deactivate();
+                entry.inherited = None;
+            }
+            !entry.stored.is_empty() || entry.disabled
         });
     }
 
-    /// Reads the active versions from the data directory. A version that is no
-    /// longer trusted is replaced by the current file, which may have been signed since.
-    fn stored_versions(
+    /// Applies the trust policy to the stored files, and returns the active versions that it accepts.
+    fn recorded_versions(
         &mut self,
-        files: &BTreeMap<PluginIdentity, PluginPackage>,
         trust: &TrustPolicy,
     ) -> Result<Vec<(PluginIdentity, PluginComponent)>, PluginsError> {
+        let mut versions = Vec::new();
         let entries: Vec<_> =
             self.store.all().map(|(identity, entry)| (identity.clone(), entry.clone())).collect();
-        let mut versions = Vec::new();
-        for (identity, entry) in entries {
-            let Some(digests) = &entry.active else { continue };
-            let stored = self.store.package(digests)?;
-            // Errors should name the operator's file, if it is the same.
-            let package = files.get(&identity).filter(|file| file.files == stored.files).unwrap_or(&stored);
-            let Err(source) = check_trust(package, trust, entry.origin) else {
-                versions.push((identity, package.component.clone()));
-                continue;
-            };
-            let error = PluginsError::Trust { path: package.component.origin.clone(), source };
-            self.store.retain(|other, _| *other != identity);
-            if !files.contains_key(&identity) {
-                let new_entry = self.store.entry(&identity, VersionOrigin::Directory);
-                new_entry.directory_file = entry.directory_file;
-                new_entry.retry = true;
-                self.skipped.push(SkippedFile::new(package, error));
+        for (identity, mut entry) in entries {
+            let is_active = |files: &PluginDigests| entry.active.iter().any(|active| files.is(active));
+            // The operator's file may have been signed since, and errors should name it.
+            let file = self.files.get(&identity).filter(|file| is_active(&file.digests()));
+            let mut found = file.map(|file| file.component.clone());
+            let mut failure = None;
+            for files in &mut entry.stored {
+                let package =
+                    self.store.package(&files.digests).map_err(PluginsError::from).and_then(|package| {
+                        let path = package.component.origin.clone();
+                        let admitted = trust.admit(&package.files, files.origin.into());
+                        admitted.map(|_| package).map_err(|source| PluginsError::Trust { path, source })
+                    });
+                files.is_trusted = package.is_ok();
+                match package {
+                    _ if !is_active(&files.digests) => {}
+                    Ok(package) => found = found.or(Some(package.component)),
+                    Err(error) => failure = Some(error),
+                }
             }
+            match (found, failure) {
+                (Some(component), _) => versions.push((identity.clone(), component)),
+                (None, Some(error @ PluginsError::Store(_))) => return Err(error),
+                (None, failure) => {
+                    entry.deactivate();
+                    let plugin = Some(identity.clone());
+                    self.skipped.extend(failure.map(|error| SkippedFile {
+                        path: PathBuf::new(),
+                        plugin,
+                        error,
+                    }));
+                }
+            }
+            *self.store.entry(&identity) = entry;
         }
         Ok(versions)
-    }
-
-    fn entry(&self, package: &PluginPackage) -> Option<&PluginEntry> {
-        self.store.get(&package.component.identity())
     }
 
     /// Identifies the plugin of a file without a readable manifest, by the digest of its component.
     fn identify(&self, path: &Path) -> Option<PluginIdentity> {
         let digest = sha256(&plugins::read_component(path).ok()?);
-        let matches = |entry: &PluginEntry| {
-            [&entry.directory_file, &entry.active].into_iter().flatten().any(|item| item.component == digest)
-        };
+        let matches = |entry: &PluginEntry| entry.digests().any(|files| files.component == digest);
         self.store.all().find(|(_, entry)| matches(entry)).map(|(identity, _)| identity.clone())
-    }
-
-    /// Returns whether the node knows neither this file nor a version that it would replace.
-    fn is_unseen(&self, package: &PluginPackage, is_bundled: bool) -> bool {
-        self.entry(package).is_none_or(|entry| {
-            !is_bundled && entry.digests().next().is_none() && entry.directory_file != Some(package.digests())
-        })
-    }
-
-    /// Returns whether the running node saw this file and continued without it.
-    fn was_refused(&self, package: &PluginPackage) -> bool {
-        let digests = Some(package.digests());
-        self.entry(package).is_some_and(|entry| entry.directory_file == digests && entry.active != digests)
-    }
-
-    /// Returns whether this file was refused and no rollout will retry it.
-    fn was_rolled_back(&self, package: &PluginPackage) -> bool {
-        let is_pending =
-            |entry: &PluginEntry| entry.retry || entry.candidate.is_some() || entry.proposed.is_some();
-        self.was_refused(package) && !self.entry(package).is_some_and(is_pending)
     }
 }
 
 /// Returns the plugins required for startup, each with the setting that names it.
 fn named_plugins(settings: &Settings) -> impl Iterator<Item = (&'static str, PluginIdentity)> {
+    let named = |setting, kind, name: &String| (setting, (kind, name.clone()));
     let filters =
-        settings.filters.iter().map(|item| ("filter.plugin", (PluginKind::PushFilter, item.plugin.clone())));
-    filters.chain([("lookup.type", (PluginKind::MemberLookup, settings.lookup.kind.clone()))])
+        settings.filters.iter().map(move |one| named("filter.plugin", PluginKind::PushFilter, &one.plugin));
+    let hooks =
+        settings.hooks.iter().map(move |one| named("hook.plugin", PluginKind::EventHook, &one.plugin));
+    let validators = settings
+        .validators
+        .iter()
+        .map(move |one| named("validator.plugin", PluginKind::ConfigValidator, &one.plugin));
+    let checks = settings.health.rules.checks().values();
+    let checks =
+        checks.map(move |one| named("health.checks", PluginKind::HealthCheck, &one.settings.checker.kind));
+    let lookup = named("lookup.type", PluginKind::MemberLookup, &settings.lookup.kind);
+    filters.chain(hooks).chain(validators).chain(checks).chain([lookup])
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 use super::*;
 use bytes::Bytes;
-use muster_core::rollout::PluginDigests;
 use muster_trust::{self as trust, UnsignedPolicy};
 use std::fs;
 use tempfile::TempDir;
@@ -49,7 +48,7 @@ impl TestNode {
             PluginSelection::from_settings(&self.settings).map_err(|error| self.message(&error))?;
         let wasm = selection.components.iter().find(|item| item.manifest.plugin.name == "own");
         let wasm = wasm.map(|item| item.wasm.clone());
-        selection.store_new_files().unwrap().save().unwrap();
+        selection.store_files().unwrap().save().unwrap();
         Ok(wasm)
     }
 
@@ -65,8 +64,7 @@ impl TestNode {
     /// Records a file as refused, as a running node would.
     fn refuse(&self, name: &str) {
         let (package, mut store) = (PluginPackage::read(&self.file(name)).unwrap(), self.store());
-        store.entry(&package.component.identity(), VersionOrigin::Directory).directory_file =
-            Some(package.digests());
+        store.entry(&package.component.identity()).handled_file = Some(package.digests());
         store.save().unwrap();
     }
 
@@ -76,7 +74,9 @@ impl TestNode {
         let files = trust::Package { wasm: wasm.into(), manifest: MANIFEST.into(), signature: None };
         let mut store = self.store();
         let digests = store.store(&PluginPackage::new("own".into(), files).unwrap()).unwrap();
-        store.entry(&test_identity(), VersionOrigin::Installed).active = Some(digests.clone());
+        let entry = store.entry(&test_identity());
+        entry.add_files(digests.clone(), VersionOrigin::Installed);
+        entry.active = Some(digests.id());
         store.save().unwrap();
         digests
     }
@@ -124,12 +124,13 @@ fn untrusted_installed_version_prevents_startup_only_if_the_settings_name_it() {
 }
 
 #[test]
-fn unreferenced_stored_files_are_removed() {
+fn only_the_files_of_recent_versions_are_kept() {
     let mut node = TestNode::new();
-    node.install("one");
-    node.install("two");
+    for wasm in ["1", "2", "3", "4", "5", "6", "7", "8"] {
+        node.install(wasm);
+    }
     let files = fs::read_dir(node.settings.node.data_dir.join("plugins")).unwrap().count();
-    assert_eq!(files, 3, "the index, one component and the shared manifest");
+    assert_eq!(files, 8, "the index, six components and the shared manifest");
 }
 
 #[test]
@@ -144,7 +145,7 @@ fn a_file_that_was_signed_later_replaces_the_stored_one() {
         trust::Signatures::sign(&key, &trust::PackageStatement::new(b"one", MANIFEST.as_bytes()), None);
     fs::write(node.file("own.sig"), signature.to_string()).unwrap();
     assert_eq!(node.start(), runs("one"));
-    assert!(node.store().get(&test_identity()).unwrap().active.as_ref().unwrap().signature.is_some());
+    assert!(node.store().get(&test_identity()).unwrap().digests().any(|files| files.signature.is_some()));
 }
 
 #[test]
@@ -163,10 +164,29 @@ fn the_active_version_stays_until_its_file_is_gone() {
 }
 
 #[test]
+fn a_changed_file_of_the_lookup_is_a_spare_for_a_recorded_version_and_replaces_a_provisional_one() {
+    let mut node = TestNode::new();
+    node.settings.lookup.kind = "own".into();
+    for wasm in ["one", "two"] {
+        node.put("own", wasm, MANIFEST);
+        assert_eq!(node.start(), runs(wasm));
+    }
+    let mut store = node.store();
+    store.entry(&test_identity()).is_provisional = false;
+    store.save().unwrap();
+    node.put("own", "three", MANIFEST);
+    assert_eq!(node.start(), runs("two"));
+    let spare = PluginSelection::from_settings(&node.settings).unwrap().lookup_file;
+    assert_eq!(spare.unwrap().component.wasm, "three");
+}
+
+#[test]
 fn selecting_writes_nothing() {
     let node = TestNode::new();
     node.put("own", "one", MANIFEST);
-    assert!(PluginSelection::from_settings(&node.settings).unwrap().take_new(&test_identity()).is_some());
+    assert!(
+        PluginSelection::from_settings(&node.settings).unwrap().provisional_file(&test_identity()).is_some()
+    );
     assert!(!node.settings.node.data_dir.exists());
 }
 
@@ -220,7 +240,6 @@ fn refused_file_is_reevaluated_when_the_settings_name_its_plugin() {
         node.put("a", "one", &MANIFEST.replace("member-lookup", kind));
         node.refuse("a.wasm");
         assert_eq!(node.start(), Ok(None));
-        assert!(node.warnings()[0].starts_with("plugin F/a.wasm: this version was rolled back"));
 
         fs::write(node.file("muster.toml"), text).unwrap();
         let named = Settings::load(&node.file("muster.toml")).unwrap();

@@ -1,63 +1,56 @@
-//! Operator commands of the rollout task.
+//! Turns the commands of operators into changes of the row. Each is safe to repeat, except a plain rollback.
 
-use crate::candidate::RolloutScope;
-use crate::handle::RolloutCommand;
+use super::RolloutTask;
+use super::proposals::Proposal;
+use crate::RolloutError;
+use crate::handle::{RolloutCommand, RolloutRequest};
 use crate::history::HistoryEvent;
-use crate::package::{PluginPackage, VersionOrigin, check_trust};
+use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
-use crate::task::RolloutTask;
-use crate::task::cluster::RolloutProposal;
-use crate::{RolloutError, RolloutRequest};
-use muster_core::rollout::{PluginDigests, PluginOp, Review, RollbackReason, RolloutStage};
+use muster_core::persist::MAX_COMMAND_LEVEL;
+use muster_core::rollout::{
+    DesiredPlugin, PluginDigests, PluginOp, PromoteError, Promotion, RollbackReason, RowProposal, TrialRole,
+    VersionId, VersionOp,
+};
+use std::collections::BTreeSet;
+
+/// Minimum length of an abbreviated digest, as in Git.
+const MIN_DIGITS: usize = 7;
+
+/// The change that a command needs, if any.
+type Change<T = RowProposal> = Result<Option<T>, RolloutError>;
 
 impl RolloutTask {
-    /// Handles a command. Replies immediately, or once its action has been committed through Raft.
-    pub(crate) async fn handle_command(
+    /// Handles a command. Replies immediately, or once its change has been committed.
+    pub(super) async fn handle_command(
         &mut self,
         RolloutCommand { identity, request, actor, reply }: RolloutCommand,
     ) {
-        if let RolloutRequest::RollBack(Some(target)) = &request {
-            let is_needed = self.needs_rollback(&identity, target);
-            if !matches!(is_needed, Ok(true)) {
-                // The caller may have gone.
-                let _ = reply.send(is_needed.map(drop));
-                return;
-            }
+        if !matches!(request, RolloutRequest::RunFile(_)) {
+            self.begin_following().await;
         }
+        let row = self.context.desired.get(&identity).unwrap_or_default();
         let installers = self.installers.clone();
-        let entry = self.request_entry(&identity, &request, actor);
-        let action = match request {
-            RolloutRequest::Install { package, approved } if self.is_local_file(&identity, &package) => {
-                self.install_local(&identity, *package, approved).await.map(|()| None)
+        let entry = self.request_entry(&identity, &row, &request, actor);
+        let rollout = |op: Option<PluginOp>| op.map(RowProposal::Rollout);
+        let change = match request {
+            RolloutRequest::Install { package, approved } => self.install(&row, &package, approved).await,
+            RolloutRequest::Promote { to_active } => self.promote(&identity, &row, to_active).map(rollout),
+            RolloutRequest::Accept => self.accept(&identity, &row).map(rollout),
+            RolloutRequest::RollBack(digest) => self.roll_back(&identity, &row, digest).await.map(rollout),
+            RolloutRequest::Remove => self.remove(&identity, &row).map(Some),
+            RolloutRequest::SetDisabled(disabled) => {
+                self.set_disabled(&identity, &row, disabled).map(rollout)
             }
-            RolloutRequest::Install { package, approved } => {
-                self.prepare_install(&identity, *package, approved).await.map(Some)
-            }
-            RolloutRequest::Promote { to_active } => self.promote(&identity, to_active),
-            RolloutRequest::Accept => self.accept(&identity),
-            RolloutRequest::RollBack(_) => self.roll_back(&identity).await,
-            RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
-            RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
+            RolloutRequest::RunFile(package) => self.run_file(&package).await.map(|()| None),
         };
-        if action.is_err() {
-            // A refused installation is not the source of a file that is copied in afterwards.
-            self.installers = installers;
-        }
-        if matches!(action, Ok(None)) {
-            self.record_request(&identity, entry.clone());
-            self.advance(&identity).await;
-            self.save().await;
-        }
-        let entry = entry.filter(|_| matches!(action, Ok(Some(_))));
-        // Each loop iteration drains the proposals, so one that is queued now came from this command, and the
-        // reply waits for it.
-        let action =
-            action.map(|action| action.or_else(|| self.proposals.pop().map(|proposal| proposal.action)));
-        match action {
-            Ok(Some(action)) => {
-                self.proposals.push(RolloutProposal { identity, action, reply: Some((reply, entry)) })
+        match change {
+            Ok(Some(change)) => {
+                self.proposals.push(Proposal { identity, change, reply: Some((reply, entry)) })
             }
             other => {
+                // A refused installation is not the source of a file that is copied in afterwards.
+                self.installers = installers;
                 self.publish();
                 // The caller may have gone.
                 let _ = reply.send(other.map(drop));
@@ -65,160 +58,180 @@ impl RolloutTask {
         }
     }
 
-    /// Returns whether the package was found in the plugin directory and stays on this node. It is then
-    /// trusted and approved as a local file, whoever sends it.
-    fn is_local_file(&self, identity: &PluginIdentity, package: &PluginPackage) -> bool {
-        let directory_file = self.store.get(identity).and_then(|entry| entry.directory_file.as_ref());
-        self.is_local(identity) && directory_file == Some(&package.digests())
-    }
-
-    /// Checks that a version may be installed. Runs before anything is stored, because the sender is
-    /// untrusted.
-    fn check_installable(
-        &self,
-        identity: &PluginIdentity,
+    async fn install(
+        &mut self,
+        row: &DesiredPlugin,
         package: &PluginPackage,
-        origin: VersionOrigin,
-    ) -> Result<(), RolloutError> {
-        let name = || identity.1.clone();
-        if self.is_reserved(identity) {
-            return Err(RolloutError::Bundled { name: name() });
-        }
-        check_trust(package, &self.trust, origin)
-            .map_err(|source| RolloutError::NotTrusted { name: name(), source })?;
-        let is_active =
-            self.store.get(identity).is_some_and(|entry| entry.active.as_ref() == Some(&package.digests()));
-        if is_active { Err(RolloutError::AlreadyActive { name: name() }) } else { Ok(()) }
-    }
-
-    async fn store(&mut self, package: &PluginPackage) -> Result<PluginDigests, RolloutError> {
-        let store = self.store.clone();
-        let storing = package.clone();
-        let stored = tokio::task::spawn_blocking(move || store.store(&storing)).await;
-        Ok(stored.map_err(|_| RolloutError::Stopping)??)
-    }
-
-    /// Stores the files of a version and returns the action that starts its cluster rollout.
-    pub(crate) async fn prepare_install(
-        &mut self,
-        identity: &PluginIdentity,
-        package: PluginPackage,
         approved: Option<String>,
-    ) -> Result<PluginOp, RolloutError> {
-        self.check_installable(identity, &package, VersionOrigin::Installed)?;
-        let version = self.store(&package).await?;
-        self.store.entry(identity, VersionOrigin::Installed).proposed = Some(version.clone());
-        self.save().await;
-        Ok(PluginOp::Install { version, approved, replaces: self.active(identity).is_some() })
+    ) -> Change {
+        let identity = package.component.identity();
+        let upgraded = self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL);
+        let version = match self.check_admissible(package, VersionOrigin::Installed) {
+            Ok(()) => self.store_package(package, VersionOrigin::Installed).await?,
+            // The request may still select the file in this node's directory, whoever sends it.
+            Err(error) => {
+                let file = self.plugins.get(&identity).and_then(|plugin| plugin.file.clone());
+                let file = file.filter(|file| file.is(&package.digests().id())).ok_or(error)?;
+                upgraded.clone().map(|()| file)?
+            }
+        };
+        let replaces = self.active(&identity).is_some();
+        let Err(error) = upgraded else {
+            return Ok(Some(RowProposal::Version(VersionOp::Install { version, approved, replaces })));
+        };
+        // The operations of 0.7.0 are not idempotent, and cannot replace a signature.
+        let op = match row.in_use().find(|named| named.is(&version.id())) {
+            None => Some(PluginOp::Install { version, approved, replaces }),
+            Some(named) if *named != version => return Err(error.into()),
+            Some(_) => row
+                .candidate
+                .as_ref()
+                .filter(|other| other.version != version)
+                .map(|other| withdrawal(other.serial)),
+        };
+        Ok(op.map(RowProposal::Rollout))
     }
 
-    /// Starts the rollout of a version from the plugin directory, on this node only.
-    pub(crate) async fn install_local(
-        &mut self,
-        identity: &PluginIdentity,
-        package: PluginPackage,
-        approved: Option<String>,
-    ) -> Result<(), RolloutError> {
-        self.check_installable(identity, &package, VersionOrigin::Directory)?;
-        if let Some(candidate) = self.candidate(identity)
-            && candidate.rollout.stage() != RolloutStage::Probation
-        {
-            self.abort_candidate(identity, RollbackReason::Replaced).await;
+    async fn run_file(&mut self, package: &PluginPackage) -> Result<(), RolloutError> {
+        let identity = package.component.identity();
+        let version = self.store_file(package).await?.id();
+        if self.store.entry(&identity).active.as_ref() != Some(&version) {
+            // The watcher may have found the file too. Its trial would replace the version with itself.
+            self.drop_trial(&identity);
+            let date = self.context.clock.date();
+            self.plugin(&identity).history.record(&version, date, HistoryEvent::Switched);
+            self.store.entry(&identity).run_file(version);
+            self.shared.0.trials.keep_calls(&identity);
+            self.save().await;
         }
-        let version = self.store(&package).await?;
-        let entry = self.store.entry(identity, VersionOrigin::Directory);
-        entry.candidate = Some(version);
-        entry.approved = approved;
-        entry.review = Review::default();
-        self.save().await;
-        self.begin_local(identity.clone(), package);
-        Ok(())
-    }
-
-    async fn adopt(
-        &mut self,
-        identity: &PluginIdentity,
-        package: &PluginPackage,
-    ) -> Result<(), RolloutError> {
-        let version = self.store(package).await?;
-        // The watcher may have found the file too. Its rollout would replace the version with itself.
-        if let Some(plugin) = self.plugins.get_mut(identity) {
-            plugin.candidate.take_if(|candidate| {
-                candidate.scope == RolloutScope::Local
-                    && candidate.digests == version
-                    && candidate.trial.is_none()
-            });
-        }
-        let date = self.context.clock.date();
-        self.plugins.entry(identity.clone()).or_default().history.record(
-            &version,
-            date,
-            HistoryEvent::Switched,
-        );
-        self.store.entry(identity, VersionOrigin::Directory).activate_file(version);
-        self.shared.0.trials.keep_calls(identity);
-        self.save().await;
         Ok(())
     }
 
     fn promote(
         &mut self,
         identity: &PluginIdentity,
+        row: &DesiredPlugin,
         to_active: bool,
-    ) -> Result<Option<PluginOp>, RolloutError> {
-        let name = || identity.1.clone();
-        let candidate = self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: name() })?;
-        let to = candidate.rollout.promotion(to_active);
-        let to = to.map_err(|source| RolloutError::NotPromotable { name: name(), source })?;
-        tracing::info!(plugin = identity.1, to_active, "operator promoted the candidate");
-        if let Some(serial) = candidate.cluster_serial() {
-            return Ok(Some(PluginOp::Promote { serial, to }));
+    ) -> Change<PluginOp> {
+        let Some(candidate) = &row.candidate else { return ensure_rolled_out(identity, row).map(|()| None) };
+        let to = if to_active { Promotion::Active } else { Promotion::PastShadow };
+        let refused = |source| RolloutError::NotPromotable { name: identity.1.clone(), source };
+        if row.review.is_paused() && !to_active {
+            return Err(refused(PromoteError::Paused));
         }
-        candidate.decisions.promotion = to;
-        Ok(None)
-    }
-
-    fn accept(&mut self, identity: &PluginIdentity) -> Result<Option<PluginOp>, RolloutError> {
-        let deferred = self.deferred_candidate(identity).map(|one| RolloutScope::Cluster(one.serial));
-        let candidate =
-            self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: identity.1.clone() })?;
-        tracing::info!(plugin = identity.1, "operator accepted the differences of the candidate");
-        if let RolloutScope::Cluster(serial) = deferred.unwrap_or(candidate.scope) {
-            return Ok(Some(PluginOp::Accept { serial }));
-        }
-        candidate.decisions.accepted = true;
-        let entry = self.store.entry(identity, VersionOrigin::Directory);
-        entry.review.accepted = entry.candidate.is_some();
-        Ok(None)
-    }
-
-    pub(super) async fn roll_back(
-        &mut self,
-        identity: &PluginIdentity,
-    ) -> Result<Option<PluginOp>, RolloutError> {
-        let action = self.rollback_action(identity)?;
-        if self.restores_previous(identity, action.as_ref()) {
-            self.check_previous(identity).await?;
-        }
-        if action.is_some() {
-            return Ok(action);
-        }
-        if let Some(candidate) = self.candidate(identity) {
-            let is_active = candidate.rollout.stage() == RolloutStage::Probation;
-            if is_active && !self.store.get(identity).is_some_and(|entry| entry.has_previous) {
-                return Err(RolloutError::NoPrevious { name: identity.1.clone() });
-            }
-            self.abort_candidate(identity, RollbackReason::Operator).await;
+        if candidate.promotion >= to {
             return Ok(None);
         }
-        self.restore_previous(identity, RollbackReason::Operator).await?;
-        tracing::warn!(plugin = identity.1, "operator rolled back the active version");
-        Ok(None)
+        if let Some(trial) =
+            self.candidate(identity).filter(|trial| trial.role == TrialRole::Candidate(candidate.serial))
+        {
+            trial.rollout.promotion(to_active).map_err(refused)?;
+        }
+        tracing::info!(plugin = identity.1, to_active, "operator promoted the candidate");
+        Ok(Some(PluginOp::Promote { serial: candidate.serial, to }))
     }
 
-    fn set_disabled(&self, identity: &PluginIdentity, disabled: bool) -> Result<PluginOp, RolloutError> {
-        let unknown = || RolloutError::Unknown { name: identity.1.clone(), kind: Some(identity.0) };
-        self.active(identity).ok_or_else(unknown)?;
-        Ok(PluginOp::SetDisabled { disabled })
+    fn accept(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Change<PluginOp> {
+        if row.candidate.is_none() {
+            ensure_rolled_out(identity, row)?;
+        }
+        tracing::info!(plugin = identity.1, "operator accepted the differences of the candidate");
+        Ok((!row.review.accepted).then_some(PluginOp::Accept { serial: row.serial }))
     }
+
+    async fn roll_back(
+        &mut self,
+        identity: &PluginIdentity,
+        row: &DesiredPlugin,
+        digest: Option<String>,
+    ) -> Change<PluginOp> {
+        let name = || identity.1.clone();
+        let own =
+            self.store.get(identity).and_then(|entry| entry.active.clone()).filter(|_| row.active.is_none());
+        if let Some(digest) = digest {
+            let target = self.find_version(identity, row, &digest)?;
+            if row.in_use().all(|version| !version.is(&target)) {
+                return if own == Some(target) {
+                    Err(RolloutError::Unrecorded { name: name() })
+                } else {
+                    Ok(None)
+                };
+            }
+            if row.candidate_files().is_some_and(|candidate| !candidate.is(&target)) {
+                return Err(RolloutError::NotLatest { name: name() });
+            }
+        }
+        match &row.candidate {
+            Some(candidate) => Ok(Some(withdrawal(candidate.serial))),
+            None if own.is_some() => Err(RolloutError::Unrecorded { name: name() }),
+            None if !row.has_previous => Err(RolloutError::NoPrevious { name: name() }),
+            None => self.check_previous(identity, row).await.map(|()| Some(withdrawal(row.active_serial))),
+        }
+    }
+
+    /// Returns the current or former version that matches `COMPONENT` or `COMPONENT-MANIFEST`.
+    fn find_version(
+        &mut self,
+        identity: &PluginIdentity,
+        row: &DesiredPlugin,
+        digest: &str,
+    ) -> Result<VersionId, RolloutError> {
+        let (component, manifest) = digest.split_once('-').unwrap_or((digest, ""));
+        let histories = self.plugin(identity).history.all();
+        let all = row
+            .versions()
+            .map(PluginDigests::id)
+            .chain(histories.iter().map(|history| history.digests.clone()));
+        let mut found: BTreeSet<_> = all
+            .filter(|version| {
+                version.component.starts_with(component) && version.manifest.starts_with(manifest)
+            })
+            .collect();
+        let name = identity.1.clone();
+        if found.len() > 1 && component.len() >= MIN_DIGITS {
+            return Err(RolloutError::AmbiguousVersion {
+                name,
+                choices: found.iter().map(ToString::to_string).collect(),
+            });
+        }
+        found
+            .pop_first()
+            .filter(|_| component.len() >= MIN_DIGITS)
+            .ok_or(RolloutError::UnknownDigest { name })
+    }
+
+    fn remove(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Result<RowProposal, RolloutError> {
+        let name = identity.1.clone();
+        self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL)?;
+        if self.bundled.contains(identity) && row.versions().next().is_none() {
+            return Err(RolloutError::NotRemovable { name });
+        }
+        match self.users(identity).settings.pop_first() {
+            Some((_, user)) => Err(RolloutError::InUse { name, user }),
+            None => Ok(RowProposal::Version(VersionOp::Remove)),
+        }
+    }
+
+    fn set_disabled(
+        &self,
+        identity: &PluginIdentity,
+        row: &DesiredPlugin,
+        disabled: bool,
+    ) -> Change<PluginOp> {
+        if self.active(identity).is_none() && row.active.is_none() {
+            return Err(RolloutError::Unknown { name: identity.1.clone(), kind: Some(identity.0) });
+        }
+        Ok(Some(PluginOp::SetDisabled { disabled }))
+    }
+}
+
+/// Checks that the latest rollout has ended with its activation. A script may still repeat its decision at
+/// each member.
+fn ensure_rolled_out(identity: &PluginIdentity, row: &DesiredPlugin) -> Result<(), RolloutError> {
+    let is_active = row.active_serial == row.serial && row.serial > 0;
+    is_active.then_some(()).ok_or_else(|| RolloutError::NoCandidate { name: identity.1.clone() })
+}
+
+fn withdrawal(serial: u64) -> PluginOp {
+    PluginOp::RollBack { serial, by: None, reason: RollbackReason::Operator.to_string() }
 }

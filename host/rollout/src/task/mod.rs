@@ -5,34 +5,39 @@ use crate::candidate::{LocalCandidate, PluginRollouts};
 use crate::desired_state::DesiredPlugins;
 use crate::directory_watcher::{DirectoryWatcher, SCAN_INTERVAL};
 use crate::history::{HistoryEvent, HistorySnapshot};
-use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::PendingStep;
 use crate::registry::{RolloutConfigs, RolloutRegistry};
 use crate::status::RolloutView;
-use crate::version_store::{PluginEntry, PluginStore, STORE_DIRECTORY};
+use crate::version_store::{PluginStore, STORE_DIRECTORY};
 use crate::{RolloutHandle, RolloutInbox};
-use cluster::RolloutProposal;
-use futures_util::StreamExt;
+use arc_swap::ArcSwap;
+use files::PendingFetch;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberLinks;
+use muster_cluster::member::Member;
+use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RolloutLimits};
-use muster_raft::Store;
+use muster_core::rollout::{RolloutLimits, VersionId};
+use muster_raft::{ProposeError, Store};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_trust::TrustPolicy;
 use muster_wasm::{PluginHost, PluginVersion};
+use proposals::Proposal;
+use reconcile::ClusterView;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
-/// Interval between evaluations of the statistics while there is a candidate.
+/// Interval between evaluations of the statistics while there is a candidate, and between the
+/// attempts to make the desired state current.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The dependencies of the rollout task.
@@ -50,6 +55,8 @@ pub struct RolloutContext {
     pub store: Store,
     /// Connections to the other members; `None` on a standalone node.
     pub links: Option<MemberLinks>,
+    /// The member list, for their addresses.
+    pub members: Arc<ArcSwap<Vec<Member>>>,
     /// The services and push filters that use the plugins.
     pub registry: Arc<dyn RolloutRegistry>,
     /// The configurations that validators check.
@@ -59,6 +66,13 @@ pub struct RolloutContext {
 }
 
 impl RolloutContext {
+    /// Waits until the desired state has all that the cluster has committed.
+    pub(crate) async fn sync_desired(&self) -> Result<(), ProposeError> {
+        self.store.status().leader.ok_or(ProposeError::NoLeader)?;
+        self.store.read_barrier().await?;
+        self.registry.sync().await.then_some(()).ok_or(ProposeError::ShuttingDown)
+    }
+
     /// Compiles the health checks that stored services use, so that their first probes do not wait. With
     /// second opinions it compiles all: a member that is asked for one may never have run the check, and must
     /// answer at once. The interpreter alone takes longer than the rest together, so it always waits for a
@@ -110,29 +124,39 @@ impl RolloutHandle {
             plugins: BTreeMap::new(),
             pending_steps: Vec::new(),
             proposals: Vec::new(),
-            proposing: BTreeSet::new(),
-            deferred: BTreeSet::new(),
+            pending_fetches: Vec::new(),
             installers: VecDeque::new(),
             history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
-            is_replaying: true,
-            logged_at_start: None,
+            is_current: false,
+            cluster: ClusterView::default(),
+            leaderless_since: None,
         };
+        task.publish();
         let RolloutInbox(mut commands) = inbox;
         tasks.spawn("plugin-versions", |stop| async move {
             let desired = task.context.desired.clone();
             let registry = task.context.registry.clone();
             let store = task.context.store.clone();
             let mut steps = FuturesUnordered::new();
+            let mut fetches = FuturesUnordered::new();
+            let context = task.context.clone();
+            let mut first_sync = async move {
+                while context.sync_desired().await.is_err() {
+                    tokio::time::sleep(OBSERVE_INTERVAL).await;
+                }
+            }
+            .boxed();
             let mut finished_proposals = FuturesUnordered::new();
             let mut ticks = tokio::time::interval(SCAN_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             task.restore_calls().await;
-            task.resume().await;
+            task.restore_histories().await;
+            task.reconcile_all().await;
             let mut observations = tokio::time::interval(OBSERVE_INTERVAL);
             observations.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                task.reconcile_deferred().await;
+                fetches.extend(task.pending_fetches.drain(..).map(PendingFetch::run));
                 let host = task.context.plugins.clone();
                 let secrets = task.context.secrets.clone();
                 let pending_steps = task.pending_steps.drain(..);
@@ -148,10 +172,16 @@ impl RolloutHandle {
                     Some(finished) = steps.next() => task.finish_step(finished).await,
                     Some(finished) = finished_proposals.next() => task.finish_proposal(finished).await,
                     Some(command) = commands.recv() => task.handle_command(command).await,
-                    () = desired.changed() => task.reconcile_all().await,
-                    _ = observations.tick(), if needs_observation => task.observe().await,
+                    Some(finished) = fetches.next() => task.finish_fetch(finished).await,
+                    () = &mut first_sync, if !task.is_current => task.begin_following().await,
+                    () = desired.changed() => {
+                        task.reconcile_all().await;
+                        registry.rebind_filters().await;
+                    }
+                    _ = observations.tick(), if needs_observation => task.reconcile_all().await,
                     _ = ticks.tick() => {
                         task.scan_directory().await;
+                        task.reconcile_all().await;
                         task.save_calls().await;
                     }
                     () = stop.cancelled() => {
@@ -177,90 +207,52 @@ pub(crate) struct RolloutTask {
     pub(crate) plugins: BTreeMap<PluginIdentity, PluginRollouts>,
     pending_steps: Vec<PendingStep>,
     /// Proposals that have not been submitted yet.
-    pub(crate) proposals: Vec<RolloutProposal>,
-    /// Plugins with an automatic proposal in flight.
-    pub(crate) proposing: BTreeSet<PluginIdentity>,
-    /// The plugins whose candidate waits until this member has caught up with the active version.
-    deferred: BTreeSet<PluginIdentity>,
+    proposals: Vec<Proposal>,
+    pending_fetches: Vec<PendingFetch>,
     /// The versions that operators have installed, until their rollouts start.
-    pub(crate) installers: VecDeque<(PluginDigests, AuditActor)>,
+    pub(crate) installers: VecDeque<(VersionId, AuditActor)>,
     pub(crate) history_directory: PathBuf,
     serial: u64,
-    /// Whether the replicated rows may still be older than the installed versions.
-    /// After a crash, the last entries of the log are applied again only once a leader has confirmed them.
-    pub(crate) is_replaying: bool,
-    logged_at_start: Option<u64>,
+    /// Whether the rows have been current since the start. After a crash, the last entries of the log are
+    /// applied again only once a leader has confirmed them.
+    is_current: bool,
+    cluster: ClusterView,
+    leaderless_since: Option<Millis>,
 }
 
 impl RolloutTask {
-    /// Resumes the rollouts that the previous process did not finish.
-    async fn resume(&mut self) {
-        if !self.context.registry.sync().await {
-            return;
-        }
-        self.logged_at_start = self.context.store.status().last_log;
-        let entries: Vec<(PluginIdentity, PluginEntry)> =
-            self.store.all().map(|(identity, entry)| (identity.clone(), entry.clone())).collect();
+    async fn restore_histories(&mut self) {
         let directory = self.history_directory.clone();
         let histories = tokio::task::spawn_blocking(move || HistorySnapshot::read(&directory)).await;
         let mut histories = histories.unwrap_or_default();
-        for (identity, entry) in entries {
-            if let Some(history) = histories.remove(&identity) {
-                self.plugins.entry(identity.clone()).or_default().history = history;
+        for (identity, entry) in self.store.all() {
+            let history = &mut self.plugins.entry(identity.clone()).or_default().history;
+            *history = histories.remove(identity).unwrap_or_default();
+            if let Some(active) =
+                entry.active.as_ref().filter(|active| entry.is_provisional && !history.contains(active))
+            {
+                history.begin(active, self.context.clock.date(), HistoryEvent::Loaded);
             }
-            if let Some(active) = entry.active.as_ref().filter(|_| entry.origin == VersionOrigin::Directory) {
-                let date = self.context.clock.date();
-                let plugin = self.plugins.entry(identity.clone()).or_default();
-                if !plugin.history.contains(active) {
-                    plugin.history.begin(active, date, HistoryEvent::Loaded);
-                }
-            }
-            let Some(digests) = entry.candidate else { continue };
-            if !self.is_local(&identity) || entry.directory_file.as_ref() != Some(&digests) {
-                // Cluster rollouts are resumed below. Until then the entry keeps their files.
-                continue;
-            }
-            match self.store.package(&digests) {
-                Ok(package) => self.begin_local(identity, package),
-                Err(error) => {
-                    tracing::error!(
-                        plugin = identity.1,
-                        %error,
-                        "failed to read the candidate version; install it again"
-                    );
-                    self.store.entry(&identity, entry.origin).candidate = None;
-                    self.save().await;
-                }
+        }
+    }
+
+    /// Resumes the probations and follows the rows, which are current now.
+    async fn begin_following(&mut self) {
+        if !std::mem::replace(&mut self.is_current, true) {
+            for identity in Vec::from_iter(self.plugins.keys().cloned()) {
+                self.resume_probation(&identity).await;
             }
         }
         self.reconcile_all().await;
     }
 
-    /// Resumes the probations, once the log has been applied as far as the previous process may have.
-    pub(crate) async fn finish_replay(&mut self) {
-        let status = self.context.store.status();
-        if status.last_applied >= self.logged_at_start.min(status.last_log)
-            && self.context.registry.sync().await
-        {
-            self.is_replaying = false;
-            for identity in Vec::from_iter(self.store.all().map(|(identity, _)| identity.clone())) {
-                self.resume_probation(&identity).await;
-            }
-        }
+    fn plugin(&mut self, identity: &PluginIdentity) -> &mut PluginRollouts {
+        self.plugins.entry(identity.clone()).or_default()
     }
 
     /// Returns whether the name is reserved for a bundled plugin.
     pub(crate) fn is_reserved(&self, identity: &PluginIdentity) -> bool {
         self.bundled.contains(identity) && !self.replace_bundled && !plugins::is_overridable(identity)
-    }
-
-    /// Returns whether directory files of this plugin are rolled out locally, without Raft.
-    pub(crate) fn is_local(&self, identity: &PluginIdentity) -> bool {
-        let row = self.context.desired.get(identity);
-        let is_cluster_managed = row.is_some_and(|row| row.active.is_some() || row.candidate.is_some());
-        // The others have the same trust policy, so they would refuse what this one does not take.
-        let shares_files = self.context.links.is_some() && self.trust.accepts_installations();
-        !shares_files && !is_cluster_managed
     }
 
     pub(crate) fn active(&self, identity: &PluginIdentity) -> Option<PluginVersion> {
@@ -283,13 +275,8 @@ impl RolloutTask {
     }
 
     fn needs_observation(&self) -> bool {
-        self.is_replaying
-            || self.plugins.values().any(|plugin| {
-                let is_observed = |item: &LocalCandidate| {
-                    item.cluster_serial().is_some() || !item.rollout.stage().is_preparing()
-                };
-                plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(is_observed)
-            })
+        self.plugins.values().any(|plugin| plugin.candidate.is_some())
+            || self.context.desired.all().values().any(|row| row.candidate.is_some())
     }
 
     pub(crate) fn candidate(&mut self, identity: &PluginIdentity) -> Option<&mut LocalCandidate> {
@@ -310,23 +297,31 @@ impl RolloutTask {
     pub(crate) fn publish(&self) {
         let mut all: BTreeSet<&PluginIdentity> = self.plugins.keys().collect();
         all.extend(self.store.all().map(|(identity, _)| identity));
-        let voter_set = self.voter_set();
         let empty = PluginRollouts::default();
         let view = |identity: &PluginIdentity| {
             let plugin = self.plugins.get(identity).unwrap_or(&empty);
             let entry = self.store.get(identity);
+            let row = self.context.desired.get(identity).unwrap_or_default();
+            let active_files = entry.iter().flat_map(|entry| {
+                entry.trusted().filter(|files| entry.active.iter().any(|active| files.digests.is(active)))
+            });
+            let ignored_file =
+                entry.filter(|entry| entry.is_file_ignored).and_then(|entry| entry.handled_file.as_ref());
             RolloutView {
                 kind: identity.0,
                 name: identity.1.clone(),
                 active: entry.and_then(|entry| entry.active.clone()),
                 previous: entry.and_then(|entry| entry.previous.clone()),
                 has_previous: entry.is_some_and(|entry| entry.has_previous),
-                is_local: self.is_local(identity),
+                signatures: active_files.filter_map(|files| files.digests.signature.clone()).collect(),
+                obstacle: plugin.obstacle.clone(),
+                ignored_file: ignored_file
+                    .map(|file| (file.id(), row.previous.iter().any(|previous| previous.is(&file.id())))),
                 disabled: entry.is_some_and(|entry| entry.disabled),
                 candidate: plugin.candidate.as_ref().map(LocalCandidate::view),
                 rolled_back: plugin.rolled_back().to_vec(),
                 history: plugin.history.all(),
-                members: self.members(identity, &voter_set),
+                members: self.cluster.progress(&row),
             }
         };
         self.shared.0.views.store(Arc::new(all.into_iter().map(view).collect()));
@@ -334,11 +329,12 @@ impl RolloutTask {
 }
 
 mod calls;
-pub(crate) mod cluster;
-pub(crate) mod commands;
-mod directory;
+mod commands;
+mod files;
 mod prepare;
 mod probation;
 mod promote;
+mod proposals;
+mod reconcile;
 mod recording;
 mod rollback;

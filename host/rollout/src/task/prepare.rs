@@ -2,69 +2,60 @@
 
 use super::{RolloutContext, RolloutTask};
 use crate::RolloutError;
-use crate::candidate::{LocalCandidate, RolloutScope, StepFaults};
+use crate::candidate::{LocalCandidate, StepFaults};
 use crate::cases;
 use crate::history::HistoryEvent;
-use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
 use crate::validation::PluginUsers;
 use crate::version_store::signing_statement;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, Review, RollbackReason, Rollout, RolloutDecisions, RolloutStage};
+use muster_core::rollout::{
+    DesiredPlugin, PluginDigests, RollbackReason, Rollout, RolloutDecisions, RolloutStage, TrialRole,
+    VersionId,
+};
 use muster_trust::{self as trust, Capabilities, NotApproved};
 use muster_wasm::{PluginInfo, PluginManifest, PluginVersion};
-use std::sync::Arc;
 
 impl RolloutTask {
-    pub(crate) fn begin_local(&mut self, identity: PluginIdentity, package: PluginPackage) {
-        self.begin(&identity, package.digests(), VersionOrigin::Directory, RolloutScope::Local);
-        let trust = self.trust.clone();
-        self.queue_step(
-            identity,
-            PreparationStep::Verify(Arc::new(package), trust, VersionOrigin::Directory, None),
-        );
-    }
-
-    pub(crate) fn begin(
+    /// Starts the trial of a stored version. That ends the probation of the active one.
+    pub(super) fn begin(
         &mut self,
         identity: &PluginIdentity,
-        digests: PluginDigests,
-        origin: VersionOrigin,
-        scope: RolloutScope,
+        row: &DesiredPlugin,
+        digests: VersionId,
+        role: TrialRole,
     ) {
-        // End the probation of the active version, which this one replaces.
-        self.end_trial(identity);
-        self.store.entry(identity, origin).probation_accepted = None;
-        let review = match scope {
-            RolloutScope::Local => self.store.get(identity).map(|entry| entry.review.clone()),
-            RolloutScope::Cluster(_) => self.context.desired.get(identity).map(|row| row.review.clone()),
-            RolloutScope::CatchUp(_) => None,
-        };
-        let review: Review = review.unwrap_or_default();
-        let mut candidate = self.new_candidate(identity, digests, origin, scope);
-        candidate.set_review(&review);
-        tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
+        self.drop_trial(identity);
+        let Some(files) = self.store.entry(identity).files(&digests).cloned() else { return };
+        let is_takeover = matches!(role, TrialRole::CatchUp(_)) && self.is_provisional_lookup(identity);
+        let candidate = self.new_candidate(identity, digests.clone(), role);
+        self.plugin(identity).candidate = Some(candidate);
+        let step =
+            PreparationStep::Verify(self.store.clone(), files.digests, files.origin, self.trust.clone());
+        self.queue_step(identity.clone(), step);
+        if is_takeover {
+            return;
+        }
+        tracing::info!(plugin = identity.1, sha256 = digests.component, "rollout started");
         let date = self.context.clock.date();
-        let arrival = self.arrival_event(identity, &candidate.digests, scope);
-        let plugin = self.plugins.entry(identity.clone()).or_default();
+        let arrival = self.arrival_event(identity, row, &digests, role);
+        let plugin = self.plugin(identity);
         // After a restart, or a pause in probation, the history goes on.
         let history = &plugin.history;
-        let digests = &candidate.digests;
-        let is_resumed = history.is_unfinished(digests) || (!review.is_empty() && history.contains(digests));
+        let is_resumed =
+            history.is_unfinished(&digests) || (!row.review.is_empty() && history.contains(&digests));
         if !is_resumed || matches!(arrival, HistoryEvent::Installed(_) | HistoryEvent::CaughtUp) {
-            plugin.history.begin(&candidate.digests, date, arrival);
+            plugin.history.begin(&digests, date, arrival);
         }
-        plugin.clear_rollback(&candidate.digests);
-        plugin.candidate = Some(candidate);
+        plugin.clear_rollback(&digests);
     }
 
     pub(super) fn new_candidate(
         &mut self,
         identity: &PluginIdentity,
-        digests: PluginDigests,
-        origin: VersionOrigin,
-        scope: RolloutScope,
+        digests: VersionId,
+        role: TrialRole,
     ) -> LocalCandidate {
         self.serial += 1;
         // Calls look for a trial only if they are kept.
@@ -72,26 +63,16 @@ impl RolloutTask {
         LocalCandidate {
             serial: self.serial,
             digests,
-            origin,
-            scope,
+            role,
             decisions: RolloutDecisions::default(),
             differences: Vec::new(),
             tests: (0, 0),
             targets: None,
             validations: (identity.0 == PluginKind::ConfigValidator).then_some(calls),
             step_faults: StepFaults::Settled,
-            files_missing: false,
             rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
             version: None,
             trial: None,
-        }
-    }
-
-    pub(crate) fn fetch(&mut self, identity: &PluginIdentity) {
-        let store = self.store.clone();
-        let links = self.context.links.clone();
-        if let Some(digests) = self.candidate(identity).map(|candidate| candidate.digests.clone()) {
-            self.queue_step(identity.clone(), PreparationStep::Fetch(store, links, digests));
         }
     }
 
@@ -104,8 +85,7 @@ impl RolloutTask {
     pub(super) async fn finish_step(&mut self, FinishedStep { identity, serial, result }: FinishedStep) {
         let now = self.context.clock.now();
         let is_reserved = self.is_reserved(&identity);
-        let scope = self.candidate(&identity).map(|candidate| candidate.scope);
-        let unreviewed = scope.and_then(|scope| self.unreviewed(&identity, scope));
+        let unreviewed = self.unreviewed(&identity);
         let Some(candidate) = self.candidate(&identity).filter(|candidate| candidate.serial == serial) else {
             return;
         };
@@ -114,22 +94,12 @@ impl RolloutTask {
                 // A failed validation counts for all members, as it would have before.
                 // Other failures are this member's.
                 let failing = unreviewed.filter(|_| candidate.rollout.stage() == RolloutStage::Compiled);
-                candidate.scope = failing.map_or(candidate.scope, RolloutScope::Cluster);
+                candidate.role = failing.map_or(candidate.role, TrialRole::Candidate);
                 Err(message)
             }
             // The member that received the version may have different settings.
-            Ok(StepOutput::Fetched(_)) if is_reserved => {
+            Ok(StepOutput::Verified(_)) if is_reserved => {
                 Err(RolloutError::Bundled { name: identity.1.clone() }.to_string())
-            }
-            Ok(StepOutput::Fetched(None)) => {
-                candidate.files_missing = true;
-                return self.fetch(&identity);
-            }
-            Ok(StepOutput::Fetched(Some(package))) => {
-                candidate.files_missing = false;
-                let trust = self.trust.clone();
-                let store = self.store.clone();
-                Ok(Some(PreparationStep::Verify(package, trust, VersionOrigin::Installed, Some(store))))
             }
             Ok(StepOutput::Verified(package)) => {
                 candidate.rollout.prepared(now, RolloutStage::Verified);
@@ -138,30 +108,24 @@ impl RolloutTask {
             Ok(StepOutput::Compiled(version)) => {
                 candidate.rollout.prepared(now, RolloutStage::Compiled);
                 candidate.version = Some(version.clone());
-                let digests = candidate.digests.clone();
-                let scope = candidate.scope;
-                let users = self.users(&identity);
-                if unreviewed.is_some() {
-                    // It was approved at installation, but the other members do not have this one's calls.
-                    Ok(Some(PreparationStep::Validate(version, self.incumbent(&identity), users)))
-                } else if matches!(scope, RolloutScope::CatchUp(_)) {
-                    Ok(Some(PreparationStep::CatchUp(version, users)))
-                } else {
-                    self.defer_step_faults(&identity, &version, &users);
-                    let approval = self.check_upgrade(&identity, &version, &digests);
-                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users);
-                    approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
-                }
+                let trial = (candidate.digests.clone(), candidate.role);
+                self.validation_step(&identity, version, trial, unreviewed.is_some()).await.map(Some)
             }
             Ok(StepOutput::Validated(comparison, targets)) => {
+                // A version that is active already has no shadow stage.
+                let targets = targets.filter(|_| matches!(candidate.role, TrialRole::Candidate(_)));
                 candidate.rollout.validated(now, targets.is_some());
                 candidate.targets = targets;
                 comparison.iter().for_each(|comparison| candidate.add_comparison(comparison));
-                let differing = unreviewed.filter(|_| !candidate.differences.is_empty());
-                candidate.scope = differing.map_or(candidate.scope, RolloutScope::Cluster);
+                if let Some(serial) = unreviewed {
+                    // Its differences count for all members, also those that show during probation.
+                    candidate.role = TrialRole::Candidate(serial);
+                    candidate.decisions.activated = true;
+                }
+                let differs = unreviewed.is_some() && !candidate.differences.is_empty();
                 self.record(&identity, HistoryEvent::Validated(comparison));
-                if differing.is_some() {
-                    return self.fail(&identity, RollbackReason::Mismatch).await;
+                if differs {
+                    self.fail(&identity, RollbackReason::Mismatch).await;
                 }
                 Ok(None)
             }
@@ -178,10 +142,55 @@ impl RolloutTask {
         };
         match next {
             Ok(Some(step)) => return self.queue_step(identity, step),
-            Ok(None) => self.advance(&identity).await,
+            Ok(None) => {}
             Err(message) => self.fail(&identity, RollbackReason::Rejected(message)).await,
         }
         self.reconcile(&identity).await;
+    }
+
+    /// Returns the serial of the version that this node is catching up with, if its differences would still
+    /// pause it.
+    fn unreviewed(&mut self, identity: &PluginIdentity) -> Option<u64> {
+        let TrialRole::CatchUp(serial @ 1..) = self.candidate(identity)?.role else { return None };
+        let row = self.context.desired.get(identity)?;
+        let entry = self.store.get(identity).filter(|entry| !entry.is_provisional)?;
+        let follows_own = entry.active == row.previous.as_ref().map(PluginDigests::id);
+        let is_open =
+            row.serial == serial && row.active_serial == serial && row.has_previous && !row.review.accepted;
+        (follows_own && is_open && self.incumbent(identity).is_some()).then_some(serial)
+    }
+
+    /// Returns the step that validates a compiled version, or the reason for refusing it.
+    async fn validation_step(
+        &mut self,
+        identity: &PluginIdentity,
+        version: PluginVersion,
+        (digests, role): (VersionId, TrialRole),
+        is_unreviewed: bool,
+    ) -> Result<PreparationStep, String> {
+        let mut users = self.users(identity);
+        match role {
+            TrialRole::File => return Ok(PreparationStep::Validate(version, None, users)),
+            TrialRole::CatchUp(_) if self.is_provisional_lookup(identity) => {
+                return Ok(PreparationStep::TakeOver(version));
+            }
+            // It was approved at installation, but the other members do not have this one's calls.
+            TrialRole::CatchUp(_) if is_unreviewed => {}
+            TrialRole::CatchUp(_) => return Ok(PreparationStep::CatchUp(version, users)),
+            TrialRole::Candidate(_) => {
+                self.check_upgrade(identity, &version, &digests).map_err(|refused| refused.to_string())?
+            }
+        }
+        let mut incumbent = self.incumbent(identity);
+        if incumbent.as_ref().is_some_and(PluginVersion::is_disabled) {
+            // A quarantined version gives no live verdicts, but a copy of it can run the test cases.
+            users.has_instances = false;
+            let active = self.store.get(identity).and_then(|entry| entry.active.as_ref());
+            incumbent = self.load(identity, active).await.ok().or(incumbent);
+        } else if !is_unreviewed {
+            self.defer_step_faults(identity, &version, &users);
+        }
+        Ok(PreparationStep::Validate(version, incumbent, users))
     }
 
     /// Defers the faults of single steps if the validation of a health check has no passing probe to break.
@@ -200,13 +209,14 @@ impl RolloutTask {
         &self,
         identity: &PluginIdentity,
         version: &PluginVersion,
-        digests: &PluginDigests,
+        digests: &VersionId,
     ) -> Result<(), NotApproved> {
         let Some(active) = self.incumbent(identity) else { return Ok(()) };
         let describe = |version: &PluginVersion| (version.manifest(), version.info());
         let old = describe(&active);
         let new = describe(version);
-        let approved = self.store.get(identity).and_then(|entry| entry.approved.clone());
+        let approved =
+            self.context.desired.get(identity).and_then(|row| row.candidate.as_ref()?.approved.clone());
         let digest = signing_statement(digests).digest();
         trust::check_upgrade(&capabilities(&old), &capabilities(&new), &digest, approved.as_deref()).map(drop)
     }

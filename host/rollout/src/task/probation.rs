@@ -1,7 +1,7 @@
 //! Starts, resumes and ends the probation of an active version.
 
 use super::RolloutTask;
-use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::candidate::LocalCandidate;
 use crate::plugins::PluginIdentity;
 use crate::preparation::PreparationStep;
 use crate::report::{PLUGIN_VERSIONS, VersionsRequest};
@@ -9,7 +9,7 @@ use futures_util::future::{FutureExt as _, join_all};
 use muster_api::plugins::{PluginHistoryEntry, PluginVersions};
 use muster_cluster::MemberLinks;
 use muster_core::cluster::NodeId;
-use muster_core::rollout::{PluginDigests, Rollout};
+use muster_core::rollout::{Rollout, TrialRole, VersionId};
 use std::time::Duration;
 
 /// Interval and timeout of the requests for the other members' progress.
@@ -19,22 +19,18 @@ impl RolloutTask {
     /// Continues a probation that the previous process did not finish.
     pub(super) async fn resume_probation(&mut self, identity: &PluginIdentity) {
         let Some(entry) = self.store.get(identity).cloned() else { return };
-        let (Some(accepted), Some(digests), None) = (entry.probation_accepted, entry.active, entry.candidate)
-        else {
+        let row = self.context.desired.get(identity).filter(|row| row.active_id() == entry.active);
+        let (Some(accepted), Some(digests), Some(row)) = (entry.probation_accepted, entry.active, row) else {
+            self.store.entry(identity).probation_accepted = None;
             return;
         };
-        let scope = match self.context.desired.get(identity) {
-            _ if self.is_local(identity) => RolloutScope::Local,
-            Some(row) if row.active.as_ref() == Some(&digests) => RolloutScope::Cluster(row.active_serial),
-            _ => return,
-        };
+        let role = TrialRole::Candidate(row.active_serial);
         let previous = match self.load(identity, entry.previous.as_ref()).await {
             Ok(previous) => previous,
             Err(error) => return tracing::error!(plugin = identity.1, %error, "failed to resume probation"),
         };
         let rollout = Rollout::in_probation(self.context.clock.now(), self.limits.clone());
-        let mut candidate =
-            LocalCandidate { rollout, ..self.new_candidate(identity, digests, entry.origin, scope) };
+        let mut candidate = LocalCandidate { rollout, ..self.new_candidate(identity, digests, role) };
         candidate.version = self.active(identity);
         candidate.decisions.accepted = accepted;
         let plugin = self.plugins.entry(identity.clone()).or_default();
@@ -57,10 +53,7 @@ impl RolloutTask {
 
     /// Forgets the candidate, which stays the active version.
     pub(super) async fn end_probation(&mut self, identity: &PluginIdentity) {
-        self.end_trial(identity);
-        if let Some(candidate) = self.plugins.get_mut(identity).and_then(|plugin| plugin.candidate.take()) {
-            self.store.entry(identity, candidate.origin).probation_accepted = None;
-        }
+        self.drop_trial(identity);
         self.save().await;
     }
 }
@@ -68,7 +61,7 @@ impl RolloutTask {
 async fn has_passed_elsewhere(
     links: &MemberLinks,
     (kind, name): &PluginIdentity,
-    digests: &PluginDigests,
+    digests: &VersionId,
 ) -> bool {
     tokio::time::sleep(ASK_INTERVAL).await;
     let request = VersionsRequest { name: Some(name.clone()) };

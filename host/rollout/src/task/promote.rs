@@ -1,28 +1,15 @@
 //! Moves a candidate through shadow and probation, and makes it the active version.
 
 use super::RolloutTask;
-use super::cluster::RolloutProposal;
-use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::candidate::LocalCandidate;
 use crate::plugins::PluginIdentity;
 use crate::trial::VersionTrial;
-use muster_core::rollout::{PluginOp, RolloutStage, RolloutStep, merge_differences};
+use muster_core::rollout::{RolloutStage, RolloutStep, TrialRole};
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl RolloutTask {
-    /// Advances all candidates based on their statistics.
-    pub(super) async fn observe(&mut self) {
-        if self.is_replaying {
-            self.reconcile_all().await;
-        }
-        let identities: Vec<PluginIdentity> = self.plugins.keys().cloned().collect();
-        for identity in &identities {
-            self.advance(identity).await;
-        }
-        self.propose_updates();
-    }
-
     /// Takes all steps that the candidate's statistics and the decisions about it allow.
     pub(crate) async fn advance(&mut self, identity: &PluginIdentity) {
         let now = self.context.clock.now();
@@ -48,7 +35,6 @@ impl RolloutTask {
                 }
             }
         }
-        self.save_local_differences(identity).await;
     }
 
     async fn enter(&mut self, identity: &PluginIdentity, stage: RolloutStage) {
@@ -60,9 +46,6 @@ impl RolloutTask {
         // Shadow calls continue during a pause, to find the remaining differences and any malfunction.
         let has_shadow_calls = matches!(stage, RolloutStage::Shadow | RolloutStage::Paused);
         if has_shadow_calls && candidate.rollout.has_trial() && candidate.trial.is_none() {
-            if candidate.scope == RolloutScope::Local {
-                self.watch_members(identity);
-            }
             self.start_trial(identity, false, self.incumbent(identity));
         }
         match stage {
@@ -86,19 +69,6 @@ impl RolloutTask {
             }
             // Readiness is proposed at the next evaluation.
             _ => {}
-        }
-    }
-
-    /// Stores the differences of a paused local candidate, so that it is still paused after a restart.
-    async fn save_local_differences(&mut self, identity: &PluginIdentity) {
-        let Some(candidate) = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref()) else {
-            return;
-        };
-        if candidate.scope == RolloutScope::Local && candidate.rollout.stage() == RolloutStage::Paused {
-            let review = &mut self.store.entry(identity, candidate.origin).review;
-            if merge_differences(&mut review.differences, &candidate.differences) {
-                self.save().await;
-            }
         }
     }
 
@@ -127,24 +97,31 @@ impl RolloutTask {
     }
 
     async fn activate(&mut self, identity: &PluginIdentity) {
-        let incumbent = self.incumbent(identity);
+        let is_provisional = self.store.entry(identity).is_provisional;
+        let is_file = self.candidate(identity).is_some_and(|candidate| candidate.role == TrialRole::File);
+        // A provisional version is neither supervised, nor one to go back to.
+        let incumbent = self.incumbent(identity).filter(|_| !is_provisional && !is_file);
         let Some(candidate) = self.candidate(identity) else { return };
         let Some(version) = candidate.version.clone() else { return };
         let digests = candidate.digests.clone();
-        let origin = candidate.origin;
         let is_accepted = candidate.effective_decisions().accepts_differences();
         candidate.decisions.passed_elsewhere = false;
         let previous = self.switch(identity, &version, incumbent.clone()).await;
         let previous = previous.filter(|_| self.has_recorded_version(identity));
-        let entry = self.store.entry(identity, origin);
-        entry.origin = origin;
-        // A file that was refused earlier must not replace this version after a restart.
-        entry.retry = false;
-        entry.has_previous = previous.is_some();
-        entry.previous = entry.active.replace(digests);
-        entry.clear_candidate();
+        let entry = self.store.entry(identity);
+        if is_provisional {
+            // The previous version is still the one that was recorded before.
+            entry.previous.take_if(|previous| *previous == digests);
+            entry.has_previous = entry.previous.is_some();
+        } else {
+            entry.has_previous = previous.is_some();
+            entry.previous = entry.active.take();
+        }
+        entry.active = Some(digests);
+        entry.is_provisional = is_file;
         entry.probation_accepted = Some(is_accepted);
-        self.plugins.entry(identity.clone()).or_default().previous = previous;
+        self.plugin(identity).previous = previous.filter(|_| !is_provisional);
+        self.publish();
         self.shared.0.counts.activated.fetch_add(1, Ordering::Relaxed);
         self.save().await;
         let info = version.info();
@@ -175,19 +152,29 @@ impl RolloutTask {
         if baseline.is_some() {
             self.start_trial(identity, true, baseline);
         }
+        self.refresh_users(identity).await;
+        previous
+    }
+
+    /// Makes filters and the lookup use the version that is active now.
+    pub(super) async fn refresh_users(&self, identity: &PluginIdentity) {
         self.context.registry.clear_filter_cache();
         self.context.registry.rebind_filters().await;
         self.context.registry.push_filtered_lists(identity).await;
-        // Switching versions ends a quarantine, but only on a standalone node: one member's switch must not
-        // release it for the others.
-        if is_disabled && self.context.links.is_none() {
-            self.proposals.push(RolloutProposal {
-                identity: identity.clone(),
-                action: PluginOp::SetDisabled { disabled: false },
-                reply: None,
-            });
+    }
+
+    /// Forgets the candidate without a verdict on it. A version on probation stays active.
+    pub(super) fn drop_trial(&mut self, identity: &PluginIdentity) {
+        self.end_trial(identity);
+        self.store.entry(identity).probation_accepted = None;
+        let is_idle = |candidate: &LocalCandidate| {
+            !matches!(candidate.rollout.stage(), RolloutStage::Probation | RolloutStage::Active)
+        };
+        if let Some(version) =
+            self.plugin(identity).candidate.take().filter(is_idle).and_then(|one| one.version)
+        {
+            version.retire();
         }
-        previous
     }
 
     pub(crate) fn end_trial(&self, identity: &PluginIdentity) {

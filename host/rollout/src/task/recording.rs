@@ -1,21 +1,20 @@
 //! Records the events of a rollout in its history.
 
 use super::RolloutTask;
-use crate::RolloutRequest;
-use crate::candidate::RolloutScope;
+use crate::handle::RolloutRequest;
 use crate::history::{
     HISTORY_FILE, HistoryEvent, HistorySnapshot, OperatorAction, StoredHistory, version_label,
 };
 use crate::plugins::PluginIdentity;
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
-use muster_core::rollout::{PluginDigests, RolloutStage, RolloutStats};
+use muster_core::rollout::{DesiredPlugin, PluginDigests, RolloutStage, RolloutStats, TrialRole, VersionId};
 
 /// Maximum number of installations whose operator is remembered. A refused one never starts a rollout.
 const MAX_INSTALLERS: usize = 64;
 
 /// An operator's request: the version that it concerns, its time and the event.
-pub(crate) type RequestEntry = (PluginDigests, Millis, HistoryEvent);
+pub(crate) type RequestEntry = (VersionId, Millis, HistoryEvent);
 
 impl RolloutTask {
     /// Returns a snapshot of all histories for saving.
@@ -33,25 +32,26 @@ impl RolloutTask {
     pub(crate) fn request_entry(
         &mut self,
         identity: &PluginIdentity,
+        row: &DesiredPlugin,
         request: &RolloutRequest,
         actor: Option<AuditActor>,
     ) -> Option<RequestEntry> {
         let action = match request {
             RolloutRequest::Install { package, .. } => {
-                self.installers.push_front((package.digests(), actor?));
+                self.installers.push_front((package.digests().id(), actor?));
                 self.installers.truncate(MAX_INSTALLERS);
                 return None;
             }
-            RolloutRequest::Adopt(_) => return None,
+            RolloutRequest::RunFile(_) => return None,
             RolloutRequest::Promote { to_active: false } => OperatorAction::Promote,
             RolloutRequest::Promote { to_active: true } => OperatorAction::Activate,
             RolloutRequest::Accept => OperatorAction::Accept,
-            RolloutRequest::RollBack(_) => OperatorAction::RollBack,
+            RolloutRequest::RollBack(_) | RolloutRequest::Remove => OperatorAction::RollBack,
             RolloutRequest::SetDisabled(true) => OperatorAction::Quarantine,
             RolloutRequest::SetDisabled(false) => OperatorAction::Release,
         };
         let active = self.store.get(identity).and_then(|entry| entry.active.clone());
-        let candidate = self.candidate(identity).map(|candidate| candidate.digests.clone());
+        let candidate = row.in_use().last().map(PluginDigests::id);
         let target =
             if matches!(request, RolloutRequest::SetDisabled(_)) { active } else { candidate.or(active) };
         Some((target?, self.context.clock.date(), HistoryEvent::Requested(actor?, action)))
@@ -67,20 +67,18 @@ impl RolloutTask {
     pub(crate) fn arrival_event(
         &mut self,
         identity: &PluginIdentity,
-        digests: &PluginDigests,
-        scope: RolloutScope,
+        row: &DesiredPlugin,
+        digests: &VersionId,
+        role: TrialRole,
     ) -> HistoryEvent {
         let installer = self.installers.iter().find(|(version, _)| version == digests).cloned();
         self.installers.retain(|(version, _)| version != digests);
-        let has_file =
-            self.store.get(identity).is_some_and(|entry| entry.directory_file.as_ref() == Some(digests));
-        match (installer, scope) {
+        let has_file = self.plugin(identity).file.as_ref().is_some_and(|file| file.is(digests));
+        match (installer, role) {
             (Some((_, actor)), _) => HistoryEvent::Installed(actor),
-            (None, RolloutScope::CatchUp(_)) => HistoryEvent::CaughtUp,
-            (None, RolloutScope::Cluster(_)) if self.context.links.is_some() && !has_file => {
-                HistoryEvent::Replicated
-            }
-            (None, _) => HistoryEvent::Found,
+            _ if has_file || self.context.links.is_none() => HistoryEvent::Found,
+            (None, TrialRole::CatchUp(_)) if !row.is_adopted => HistoryEvent::CaughtUp,
+            (None, _) => HistoryEvent::Replicated,
         }
     }
 

@@ -1,79 +1,107 @@
-//! Drops a failed candidate and restores the previous version.
+//! Drops a failed candidate, and leaves a version that must not run.
 
 use super::RolloutTask;
 use crate::RolloutError;
-use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::candidate::LocalCandidate;
 use crate::history::HistoryEvent;
-use crate::package::{VersionOrigin, check_trust};
+use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::format_error_chain;
-use crate::rollback_target::RollbackTarget;
 use crate::status::RollbackRecord;
 use crate::version_store::signing_statement;
 use muster_core::Millis;
-use muster_core::rollout::{Difference, PluginDigests, PluginOp, Review, RollbackReason, RolloutStage};
+use muster_core::rollout::{
+    DesiredPlugin, PluginDigests, PluginOp, RollbackReason, RolloutStage, TrialRole, VersionId,
+};
 use muster_wasm::PluginVersion;
 use std::sync::atomic::Ordering;
+
+/// Interval at which the recorded lookup tries to take over from a provisional one.
+const TAKEOVER_INTERVAL: Millis = Millis::from_secs(60);
 
 impl RolloutTask {
     /// Rolls back a candidate that has failed on this node, and arranges for the other members to follow. One
     /// that has only turned out to differ during probation becomes a paused candidate.
     pub(super) async fn fail(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
         let now = self.context.clock.now();
-        let node = self.context.store.status().node_id;
+        let node = self.cluster.node;
+        let is_provisional = self.is_provisional_lookup(identity);
         let Some(candidate) = self.candidate(identity) else { return };
-        let scope = candidate.scope;
-        let origin = candidate.origin;
+        let role = candidate.role;
         let digests = candidate.digests.clone();
         let example = failure_record(candidate, reason.clone(), now).example;
         let differences = (reason == RollbackReason::Mismatch).then(|| candidate.differences.clone());
-        if differences.is_some() {
-            // Keeps its files in the store.
-            self.store.entry(identity, origin).proposed = Some(digests.clone());
+        if is_provisional && matches!(role, TrialRole::CatchUp(_)) {
+            tracing::warn!(plugin = identity.1, %reason, "the recorded lookup cannot take over");
+            self.plugin(identity).next_takeover = now + TAKEOVER_INTERVAL;
+            self.drop_trial(identity);
+        } else {
+            self.abort_candidate(identity, reason.clone()).await;
         }
-        self.abort_candidate(identity, reason.clone()).await;
-        let approved = signing_statement(&digests).digest();
-        let plugin = self.plugins.entry(identity.clone()).or_default();
-        match (scope, differences) {
-            (RolloutScope::Local, None) => {}
-            (RolloutScope::Local, Some(differences)) => {
-                self.resume_paused(identity, digests, differences).await
-            }
-            (RolloutScope::Cluster(serial), None) => {
+        let plugin = self.plugin(identity);
+        match (role, differences) {
+            (TrialRole::Candidate(serial), None) => {
                 let reason =
                     format!("{reason}{}", example.map(|text| format!(" ({text})")).unwrap_or_default());
-                plugin.refused = Some((serial, PluginOp::RollBack { serial, by: Some(node), reason }));
+                plugin.refusal = Some(PluginOp::RollBack { serial, by: Some(node), reason });
             }
-            (RolloutScope::Cluster(serial), Some(differences)) => {
-                plugin.refused = Some((serial, PluginOp::Pause { serial, node, differences, approved }));
+            (TrialRole::Candidate(serial), Some(differences)) => {
+                let approved = signing_statement(&digests).digest();
+                plugin.refusal = Some(PluginOp::Pause { serial, node, differences, approved });
             }
-            // The other members have accepted the version, so it is rolled back only here.
-            (RolloutScope::CatchUp(serial), _) => plugin.missed = Some(serial),
+            (TrialRole::File | TrialRole::CatchUp(_), _) => _ = plugin.failed.insert(digests),
         }
     }
 
-    /// Makes a local version that was taken off probation the candidate again.
-    async fn resume_paused(
-        &mut self,
-        identity: &PluginIdentity,
-        digests: PluginDigests,
-        differences: Vec<Difference>,
-    ) {
-        let package = self.store.package(&digests);
-        let entry = self.store.entry(identity, VersionOrigin::Directory);
-        entry.proposed = None;
-        match package {
-            Ok(package) => {
-                entry.approved = Some(signing_statement(&digests).digest());
-                entry.candidate = Some(digests);
-                entry.review = Review { differences, accepted: false };
-                self.begin_local(identity.clone(), package);
+    /// Ends a trial that the row no longer needs.
+    pub(super) async fn discard(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        match self.candidate(identity).map(|candidate| (candidate.role, candidate.digests.clone())) {
+            Some((TrialRole::Candidate(_), version)) => {
+                self.abort_candidate(
+                    identity,
+                    withdrawal_reason(row, &version).unwrap_or(RollbackReason::Replaced),
+                )
+                .await;
             }
-            Err(error) => {
-                tracing::error!(plugin = identity.1, %error, "failed to read the version; install it again");
-            }
+            _ => self.drop_trial(identity),
         }
-        self.save().await;
+    }
+
+    /// Goes back from a withdrawn version to the previous one.
+    pub(super) async fn leave_withdrawn(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        let Some(version) = self.store.entry(identity).active.clone() else { return };
+        let reason = withdrawal_reason(row, &version).unwrap_or(RollbackReason::Operator);
+        if self.candidate(identity).is_some_and(|item| item.rollout.stage() == RolloutStage::Probation) {
+            return self.abort_candidate(identity, reason).await;
+        }
+        self.drop_trial(identity);
+        self.restore_previous(identity, reason).await;
+    }
+
+    /// Goes back to the bundled version, or to none.
+    pub(super) async fn stop(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        let version_name = self.active(identity).map(|version| version.info().version);
+        self.context.plugins.deactivate(identity.0, &identity.1);
+        self.drop_trial(identity);
+        self.plugin(identity).previous = None;
+        let file = self.plugin(identity).file.clone();
+        let entry = self.store.entry(identity);
+        let stopped = entry.active.clone();
+        entry.deactivate();
+        if row.in_use().next().is_none() {
+            entry.stored.retain(|files| {
+                files.origin == VersionOrigin::Directory || file.as_ref() == Some(&files.digests)
+            });
+        }
+        tracing::warn!(plugin = identity.1, "stopped a version that the cluster does not run");
+        if let Some(version) = stopped.filter(|version| row.has_withdrawn(version)) {
+            let reason = withdrawal_reason(row, &version).unwrap_or(RollbackReason::Operator);
+            self.record_deactivation(identity, Some(version), version_name, reason);
+        }
+        match self.load(identity, None).await {
+            Ok(bundled) => drop(self.switch(identity, &bundled, None).await),
+            Err(_) => self.refresh_users(identity).await,
+        }
     }
 
     /// Drops the candidate on this node, restoring the previous version if it was on probation.
@@ -93,76 +121,36 @@ impl RolloutTask {
         self.record_rollback(identity, failure);
         if is_active {
             // The trial supervises the version until the previous one is back.
-            if let Err(error) = self.restore_previous(identity, reason).await {
-                self.end_trial(identity);
-                tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active");
-            }
-            return;
+            return self.restore_previous(identity, reason).await;
         }
         self.end_trial(identity);
         if let Some(version) = &candidate.version {
             version.retire();
         }
-        let entry = self.store.entry(identity, candidate.origin);
-        // Only a version that never ran is retried at the next start. Later rejections are final, because
-        // validation needs instances that a freshly started node does not have yet.
-        let never_ran = candidate.version.is_none() && matches!(reason, RollbackReason::Rejected(_));
-        entry.retry |= never_ran && entry.directory_file.as_ref() == Some(&candidate.digests);
-        entry.clear_candidate();
         self.save().await;
-    }
-
-    /// Returns whether `target` is in use. Fails if it is, but a rollback would withdraw another version.
-    pub(super) fn needs_rollback(
-        &self,
-        identity: &PluginIdentity,
-        target: &RollbackTarget,
-    ) -> Result<bool, RolloutError> {
-        let row = self.context.desired.get(identity);
-        let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
-        let candidate =
-            candidate.filter(|one| one.scope == RolloutScope::Local || one.cluster_serial().is_some());
-        let deferred = self.deferred_candidate(identity);
-        // In the order of `rollback_action`.
-        let in_use = [
-            deferred.as_ref().map(|candidate| &candidate.version),
-            candidate.map(|candidate| &candidate.digests),
-            row.as_ref().and_then(|row| row.active.as_ref()),
-            self.store.get(identity).and_then(|entry| entry.active.as_ref()),
-        ];
-        match in_use.into_iter().flatten().position(|digests| target.matches(digests)) {
-            None => Ok(false),
-            Some(0) => Ok(true),
-            Some(_) => Err(RolloutError::NotLatest { name: identity.1.clone() }),
-        }
-    }
-
-    /// Returns whether an operator's rollback restores this node's previous version. `action` is `None` for a
-    /// local rollback.
-    pub(super) fn restores_previous(&self, identity: &PluginIdentity, action: Option<&PluginOp>) -> bool {
-        let Some(entry) = self.store.get(identity).filter(|entry| entry.has_previous) else { return false };
-        let Some(PluginOp::RollBack { serial, .. }) = action else {
-            let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
-            return candidate.is_none_or(|candidate| candidate.rollout.stage() == RolloutStage::Probation);
-        };
-        self.context.desired.get(identity).is_some_and(|row| {
-            // A member that has missed a version has another previous one than the cluster.
-            let has_same_previous = row.previous.is_none() || row.previous == entry.previous;
-            row.active_serial == *serial && row.active == entry.active && has_same_previous
-        })
     }
 
     /// Checks that the previous version loads and does not reject the settings in use. It would ignore them
     /// in a service, and in the settings file they would prevent the next start.
     ///
     /// Only for an operator's request: automatic and replicated rollbacks are never refused.
-    pub(super) async fn check_previous(&mut self, identity: &PluginIdentity) -> Result<(), RolloutError> {
-        let digests = self.store.get(identity).and_then(|entry| entry.previous.as_ref());
-        let version = match self.plugins.get(identity).and_then(|plugin| plugin.previous.clone()) {
+    pub(super) async fn check_previous(
+        &mut self,
+        identity: &PluginIdentity,
+        row: &DesiredPlugin,
+    ) -> Result<(), RolloutError> {
+        let entry = self.store.entry(identity);
+        let previous = row.previous.as_ref().map(PluginDigests::id).or_else(|| entry.previous.clone());
+        let is_own = entry.has_previous && entry.previous == previous && entry.active == row.active_id();
+        // Other members may have a version that this one never ran.
+        if !is_own && self.context.links.is_some() {
+            return Ok(());
+        }
+        let version = match self.plugin(identity).previous.clone().filter(|_| is_own) {
             Some(version) => version,
-            None => self.load(identity, digests).await?,
+            None => self.load(identity, previous.as_ref()).await?,
         };
-        self.plugins.entry(identity.clone()).or_default().previous = Some(version.clone());
+        self.plugin(identity).previous = is_own.then(|| version.clone());
         // It may have been in quarantine when it was replaced.
         let was_disabled = version.is_disabled();
         version.set_disabled(false);
@@ -193,45 +181,49 @@ impl RolloutTask {
         Ok(())
     }
 
-    /// Reactivates the previous version.
-    pub(crate) async fn restore_previous(
-        &mut self,
-        identity: &PluginIdentity,
-        reason: RollbackReason,
-    ) -> Result<(), RolloutError> {
-        let no_previous = || RolloutError::NoPrevious { name: identity.1.clone() };
-        let entry = self.store.get(identity).filter(|entry| entry.has_previous).ok_or_else(no_previous)?;
-        let previous_digests = entry.previous.clone();
+    /// Reactivates the previous version. If that cannot be loaded, this node has none any more.
+    async fn restore_previous(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
+        let entry = self.store.entry(identity);
+        let previous = entry.previous.take();
         let replaced = entry.active.clone();
-        let version_name = self.active(identity).map(|version| version.info().version);
-        let cached = self.plugins.get_mut(identity).and_then(|plugin| plugin.previous.take());
-        let version = match cached {
-            Some(version) => version,
-            None => self.load(identity, previous_digests.as_ref()).await?,
-        };
-        drop(self.switch(identity, &version, None).await);
-        self.record_deactivation(identity, replaced, version_name, reason);
-        let date = self.context.clock.date();
-        if let (Some(previous_digests), Some(plugin)) = (&previous_digests, self.plugins.get_mut(identity)) {
-            plugin.history.record(previous_digests, date, HistoryEvent::Restored);
-            plugin.clear_rollback(previous_digests);
-        }
-        let entry = self.store.entry(identity, VersionOrigin::Installed);
-        entry.active = entry.previous.take();
-        if entry.active.is_some() && entry.active == entry.directory_file {
-            entry.origin = VersionOrigin::Directory;
-        }
         entry.has_previous = false;
         entry.probation_accepted = None;
+        let active = self.active(identity);
+        let version = match self.plugin(identity).previous.take() {
+            Some(version) => Ok(version),
+            None => {
+                // It must give no verdicts during the compilation. A lookup is needed meanwhile.
+                active
+                    .iter()
+                    .filter(|_| !self.is_lookup(identity))
+                    .for_each(|active| active.set_disabled(true));
+                self.load(identity, previous.as_ref()).await
+            }
+        };
+        let version = match version {
+            Ok(version) => version,
+            Err(error) => {
+                self.end_trial(identity);
+                return tracing::error!(plugin = identity.1, %error, "failed to restore the previous version");
+            }
+        };
+        drop(self.switch(identity, &version, None).await);
+        self.record_deactivation(identity, replaced, active.map(|version| version.info().version), reason);
+        let date = self.context.clock.date();
+        if let Some(previous) = &previous {
+            self.plugin(identity).history.record(previous, date, HistoryEvent::Restored);
+            self.plugin(identity).clear_rollback(previous);
+        }
+        self.store.entry(identity).active = previous;
+        self.publish();
         self.save().await;
-        Ok(())
     }
 
     /// Records the rollback of an active version, unless its reason is already recorded.
     fn record_deactivation(
         &mut self,
         identity: &PluginIdentity,
-        replaced: Option<PluginDigests>,
+        replaced: Option<VersionId>,
         version: Option<String>,
         reason: RollbackReason,
     ) {
@@ -267,15 +259,14 @@ impl RolloutTask {
     pub(super) async fn load(
         &self,
         identity: &PluginIdentity,
-        digests: Option<&PluginDigests>,
+        digests: Option<&VersionId>,
     ) -> Result<PluginVersion, RolloutError> {
         let invalid = |reason: String| RolloutError::PreviousUnloadable { name: identity.1.clone(), reason };
         let component = match digests {
             Some(digests) => {
-                let package = self.store.package(digests).map_err(|error| invalid(error.to_string()))?;
-                let origin = self.store.get(identity).map_or(VersionOrigin::Installed, |entry| entry.origin);
-                check_trust(&package, &self.trust, origin).map_err(|error| invalid(error.to_string()))?;
-                package.component
+                let files = self.store.get(identity).and_then(|entry| entry.files(digests));
+                let files = files.ok_or_else(|| invalid("this node has no trusted files of it".into()))?;
+                self.store.package(&files.digests).map_err(|error| invalid(error.to_string()))?.component
             }
             None => {
                 let bundled = plugins::bundled().map_err(|error| invalid(error.to_string()))?;
@@ -286,6 +277,15 @@ impl RolloutTask {
         let prepared = self.context.plugins.prepare(component.wasm, component.manifest).await;
         prepared.map_err(|error| invalid(format_error_chain(&error)))
     }
+}
+
+/// Returns the reason that the row records for the rollback of `version`.
+fn withdrawal_reason(row: &DesiredPlugin, version: &VersionId) -> Option<RollbackReason> {
+    let record = row.rolled_back.as_ref().filter(|record| record.version.is(version))?;
+    Some(match record.by {
+        Some(node) => RollbackReason::Member { node, reason: record.reason.clone() },
+        None => RollbackReason::Operator,
+    })
 }
 
 fn failure_record(candidate: &LocalCandidate, reason: RollbackReason, at: Millis) -> RollbackRecord {

@@ -219,7 +219,8 @@ impl OpenedNode {
             },
         };
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
-        let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
+        let registry =
+            Box::pin(registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone())).await?;
         configs.set_peers(&registry.services.peers);
         let monitor = Arc::new(fitness::FitnessMonitor {
             store: store.clone(),

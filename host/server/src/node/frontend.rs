@@ -70,7 +70,6 @@ fn route_states(
             rollouts: rollouts.clone(),
             plugin_status: plugin_status.clone(),
             members: roster.clone(),
-            peers: registry.services.peers.clone(),
         }),
         lookup: registry.lookup.clone(),
         configs: ConfigHttpState::new(

@@ -88,7 +88,6 @@ fn member_handlers(
     muster_registry::http::member_requests(&mut handlers, &registry.services);
     registry.loader.member_requests(&mut handlers);
     registry.lookup.member_requests(&mut handlers);
-    registry.rollouts.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
     agreement.member_requests(&mut handlers);
     unchecked::member_requests(&mut handlers, &registry.naming);
@@ -98,6 +97,7 @@ fn member_handlers(
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(
         registry.plugins.clone(),
+        registry.rollouts.clone(),
         context.secrets.clone(),
         targets,
         context.settings.probe_limits(),

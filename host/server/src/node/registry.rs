@@ -80,7 +80,7 @@ pub(super) async fn start(
     tls: ReloadableTls,
 ) -> Result<RunningRegistry, StartError> {
     let StartContext { settings, stages, clock, store, .. } = context;
-    let LoadedPlugins { host: plugins, granted, installed } = plugins;
+    let LoadedPlugins { host: plugins, granted, lookup_file, mut installed } = plugins;
     let (rollouts, rollout_requests) = RolloutHandle::new();
     let parts = create_parts(context, plugins, rollouts, inputs.requests, tls).await?;
     start_validators(context, &parts, configs).await?;
@@ -91,9 +91,24 @@ pub(super) async fn start(
     start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs).await?;
 
     let RegistryParts { plugins, rollouts, members, .. } = &parts;
-    let lookup =
-        setup::start_lookup(context, plugins, granted, rollouts.clone(), members.clone(), active_lookup)
-            .await?;
+    let start_lookup = |granted| {
+        setup::start_lookup(
+            context,
+            plugins,
+            granted,
+            rollouts.clone(),
+            members.clone(),
+            active_lookup.clone(),
+        )
+    };
+    let lookup = match (start_lookup(granted).await, lookup_file) {
+        (Err(error @ StartError::Lookup(_)), Some(file)) => {
+            tracing::warn!(%error, "the recorded lookup failed; starting with its file in plugins.directory");
+            installed.run_file(&file);
+            start_lookup(muster_lookup::load_file(plugins, file).await?).await?
+        }
+        (started, _) => started?,
+    };
     // Record new plugin files as active only now that the filters and the lookup work.
     installed.save().map_err(PluginsError::from)?;
     rollouts.start(&stages.work, rollout_requests, rollout_context.clone(), installed, settings);
@@ -220,11 +235,13 @@ fn rollout_context(
         desired: parts.binder.desired.clone(),
         store: context.store.clone(),
         links: context.links.clone(),
+        members: parts.members.list(),
         registry: Arc::new(RolloutTarget {
             published: Arc::clone(parts.naming.published()),
             binder: parts.binder.clone(),
             grpc: parts.server.clone(),
             lookup,
+            members: parts.members.clone(),
         }),
         configs: Arc::new(StoredConfigs(configs.clone())),
         clock: context.clock.clone(),
@@ -274,7 +291,13 @@ async fn start_tasks(
     let retrying_binder = binder.clone();
     stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
     if let Some(links) = links {
-        opinions::start(&stages.work, links.clone(), naming.clone(), opinion_receiver);
+        opinions::start(
+            &stages.work,
+            links.clone(),
+            naming.clone(),
+            parts.rollouts.clone(),
+            opinion_receiver,
+        );
     }
     probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
     Ok(())

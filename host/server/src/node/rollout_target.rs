@@ -1,6 +1,7 @@
 //! Connects plugin rollouts to the services, push filters and member lookup of this node.
 
 use futures_util::future::BoxFuture;
+use muster_cluster::MemberList;
 use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::plugin::{PluginKind, Settings};
@@ -10,7 +11,7 @@ use muster_registry::filters::{FilterBinder, current_calls};
 use muster_registry::naming::{NamingError, PublishedServices};
 use muster_rollout::plugins::PluginIdentity;
 use muster_rollout::{CallInput, RolloutRegistry};
-use muster_wasm::LookupCall;
+use muster_wasm::{LookupCall, PluginVersion};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub(super) struct RolloutTarget {
     pub(super) grpc: Arc<GrpcServer>,
     /// The member lookup.
     pub(super) lookup: ActiveLookup,
+    /// The members that it has found, and those of the Raft group.
+    pub(super) members: MemberList,
 }
 
 impl RolloutRegistry for RolloutTarget {
@@ -78,6 +81,10 @@ impl RolloutRegistry for RolloutTarget {
 
     fn lookup_call(&self, name: &str) -> Option<LookupCall> {
         self.lookup.call(name)
+    }
+
+    fn check_lookup<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.lookup.check_version(version, &self.members))
     }
 
     fn switched_lookup(&self) -> Option<Arc<muster_settings::LookupSettings>> {

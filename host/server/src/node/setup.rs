@@ -29,7 +29,7 @@ use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingInbox};
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_rollout::plugin_failures::PluginFailures;
 use muster_rollout::plugins::{self, PluginsError};
-use muster_rollout::{PluginSelection, PluginStore, RolloutHandle};
+use muster_rollout::{PluginPackage, PluginSelection, PluginStore, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{AccessMode, PortTls, Settings};
 use muster_wasm::PluginHost;
@@ -306,16 +306,19 @@ pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, 
 /// Starts the plugin host and loads the bundled, directory and installed plugins.
 pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, StartError> {
     let host = PluginHost::new(plugins::host_options(settings)).map_err(PluginsError::from)?;
-    let selection = PluginSelection::from_settings(settings)?;
+    let mut selection = PluginSelection::from_settings(settings)?;
     let granted = muster_lookup::LookupGrants::from_components(&selection.components, &settings.lookup.kind);
+    let lookup_file = selection.lookup_file.take();
     let installed = selection.load(&host).await?;
-    Ok(LoadedPlugins { host, granted, installed })
+    Ok(LoadedPlugins { host, granted, lookup_file, installed })
 }
 
 pub(super) struct LoadedPlugins {
     pub(super) host: PluginHost,
     /// The files and endpoints granted to the configured lookup.
     pub(super) granted: muster_lookup::LookupGrants,
+    /// Another version of that lookup, in case the selected one fails.
+    pub(super) lookup_file: Option<PluginPackage>,
     /// The selected versions.
     pub(super) installed: PluginStore,
 }

@@ -7,7 +7,7 @@ use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use arc_swap::ArcSwap;
 use muster_core::plugin::{Descriptor, PluginKind};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     runtime::{Handle, Runtime},
@@ -30,9 +30,13 @@ pub(crate) struct HostInner {
 /// Holds the active version of a plugin.
 pub(crate) type PluginSlot = Arc<ArcSwap<LoadedPlugin>>;
 
-/// The slots of each kind, by name.
 #[derive(Default)]
-pub(crate) struct PluginRegistry([RwLock<BTreeMap<String, PluginSlot>>; PluginKind::ALL.len()]);
+pub(crate) struct PluginRegistry {
+    /// The slots of each kind, by name.
+    slots: [RwLock<BTreeMap<String, PluginSlot>>; PluginKind::ALL.len()],
+    /// The slots of removed plugins. Handles that still hold one follow the next version.
+    vacant: Mutex<BTreeMap<(PluginKind, String), PluginSlot>>,
+}
 
 impl Drop for HostInner {
     fn drop(&mut self) {
@@ -100,10 +104,13 @@ pub struct PluginInfo {
 impl PluginRegistry {
     /// Activates `plugin`. Returns the previous version, if different.
     pub(crate) fn register(&self, plugin: &Arc<LoadedPlugin>) -> Option<Arc<LoadedPlugin>> {
-        let mut slots = self.0[plugin.kind() as usize].write();
+        let mut slots = self.slots[plugin.kind() as usize].write();
         plugin.reactivate();
         let Some(slot) = slots.get(&*plugin.name) else {
-            slots.insert(plugin.name.to_string(), Arc::new(ArcSwap::new(Arc::clone(plugin))));
+            let vacant = self.vacant.lock().remove(&(plugin.kind(), plugin.name.to_string()));
+            let slot = vacant.unwrap_or_else(|| Arc::new(ArcSwap::new(Arc::clone(plugin))));
+            slot.store(Arc::clone(plugin));
+            slots.insert(plugin.name.to_string(), slot);
             return None;
         };
         let previous = slot.swap(Arc::clone(plugin));
@@ -117,13 +124,24 @@ impl PluginRegistry {
         Some(previous)
     }
 
+    /// Removes a plugin, and disables its version for the handles that still hold it.
+    pub(crate) fn unregister(&self, kind: PluginKind, name: &str) {
+        let mut slots = self.slots[kind as usize].write();
+        let Some(slot) = slots.remove(name) else { return };
+        let plugin = slot.load_full();
+        plugin.set_disabled(true);
+        self.vacant.lock().insert((kind, name.to_owned()), slot);
+        drop(slots);
+        drop(plugin.retire());
+    }
+
     pub(crate) fn slot(&self, kind: PluginKind, name: &str) -> Option<PluginSlot> {
-        self.0[kind as usize].read().get(name).cloned()
+        self.slots[kind as usize].read().get(name).cloned()
     }
 
     /// Returns the active versions of one kind, ordered by name.
     pub(crate) fn of_kind(&self, kind: PluginKind) -> Vec<Arc<LoadedPlugin>> {
-        self.0[kind as usize].read().values().map(|slot| slot.load_full()).collect()
+        self.slots[kind as usize].read().values().map(|slot| slot.load_full()).collect()
     }
 
     /// Returns all active versions, ordered by kind and name.

@@ -16,13 +16,21 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         Problem::of_member(Code::PluginSkipped, address, format!("{address} skips {detail}"), advice)
             .with_detail(Some(&detail))
     });
-    skipped.chain(missing_plugins(survey, member)).collect()
+    let obstacles =
+        member.status.iter().flat_map(|status| status.plugin_obstacles.values()).map(|obstacle| {
+            let advice = "see `muster plugin status --cluster`";
+            Problem::of_member(Code::PluginsDiffer, address, format!("{address} {obstacle}"), advice)
+                .with_detail(Some(&format!("it {obstacle}")))
+        });
+    skipped.chain(obstacles).chain(missing_plugins(survey, member)).collect()
 }
 
 fn missing_plugins(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> {
     let own = own_plugins(member)?;
     let all = survey.members.iter().filter_map(own_plugins).flat_map(BTreeMap::keys);
-    let missing: BTreeSet<_> = all.map(String::as_str).filter(|plugin| !own.contains_key(*plugin)).collect();
+    let explained = &member.status.as_ref()?.plugin_obstacles;
+    let is_missing = |plugin: &&str| !own.contains_key(*plugin) && !explained.contains_key(*plugin);
+    let missing: BTreeSet<_> = all.map(String::as_str).filter(is_missing).collect();
     if missing.is_empty() {
         return None;
     }

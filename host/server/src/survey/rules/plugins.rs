@@ -82,7 +82,6 @@ pub(crate) fn of_rollouts(
 ) -> Vec<Problem> {
     let paused: BTreeSet<_> = survey.statuses().flat_map(|status| &status.paused_rollouts).collect();
     let problems = paused.into_iter().filter(|name| is_visible(name)).map(|name| {
-        // The rollout of a local file needs a decision on each member.
         let is_paused =
             |member: &&SurveyedMember| member.status.iter().any(|own| own.paused_rollouts.contains(name));
         let members = survey.members.iter().filter(is_paused).map(|member| member.listed.address.as_str());

@@ -3,14 +3,20 @@
 //! `DATA/plugins/SHA256.wasm` and `SHA256.toml` are content-addressed; the index `wanted.json` records which
 //! ones each plugin uses. A digest mismatch is an error: there is no silent fallback to another version.
 
-use crate::package::{PluginPackage, VersionOrigin};
+mod entry;
+mod released;
+
+pub(crate) use entry::PluginEntry;
+
+use crate::package::PluginPackage;
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use bytes::Bytes;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, Review};
+use muster_core::rollout::{PluginDigests, VersionId};
 use muster_trust::{self as trust, PackageStatement, sha256};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -18,10 +24,10 @@ use std::{fs, io};
 /// Name of the store in the data directory.
 pub(crate) const STORE_DIRECTORY: &str = "plugins";
 pub(crate) const INDEX_FILE: &str = "wanted.json";
-const INDEX_FORMAT: u32 = 1;
+const INDEX_FORMAT: u32 = 2;
 
 /// Returns the statement that signatures and approvals of this version cover.
-pub(crate) fn signing_statement(version: &PluginDigests) -> PackageStatement {
+pub(crate) fn signing_statement(version: &VersionId) -> PackageStatement {
     PackageStatement::from_digests(&version.component, &version.manifest)
 }
 
@@ -31,98 +37,21 @@ pub(crate) fn file_names(version: &PluginDigests) -> impl Iterator<Item = String
     [format!("{}.wasm", version.component), format!("{}.toml", version.manifest)].into_iter().chain(signature)
 }
 
-/// The versions of one plugin. `None` means the bundled version, or no version if none is bundled under that
-/// name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct PluginEntry {
-    pub(crate) kind: String,
-    pub(crate) name: String,
-    /// Origin of the active version.
-    pub(crate) origin: VersionOrigin,
-    #[serde(default)]
-    pub(crate) active: Option<PluginDigests>,
-    #[serde(default)]
-    pub(crate) previous: Option<PluginDigests>,
-    /// Whether there is a previous version, which may be the bundled one.
-    #[serde(default)]
-    pub(crate) has_previous: bool,
-    #[serde(default)]
-    pub(crate) candidate: Option<PluginDigests>,
-    /// A version received over the API whose installation may not be committed yet.
-    #[serde(default)]
-    #[serde(rename = "sending")]
-    pub(crate) proposed: Option<PluginDigests>,
-    /// [`PackageStatement::digest`] of the version that is approved to request more than the active one.
-    #[serde(default)]
-    pub(crate) approved: Option<String>,
-    /// The last file taken from `plugins.directory`. It is taken again when it changes.
-    #[serde(default)]
-    #[serde(rename = "folder")]
-    pub(crate) directory_file: Option<PluginDigests>,
-    /// Whether `directory_file` was refused before it ran. The settings may be the cause, so the next start
-    /// retries it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) retry: bool,
-    /// Whether an operator has quarantined the plugin.
-    #[serde(default)]
-    #[serde(rename = "calledOff")]
-    pub(crate) disabled: bool,
-    /// The differences of a candidate that is rolled out locally. Those of other candidates are replicated.
-    #[serde(default, skip_serializing_if = "Review::is_empty")]
-    pub(crate) review: Review,
-    /// While the active version is in probation: whether its differences are accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) probation_accepted: Option<bool>,
-}
-
-impl PluginEntry {
-    fn new(identity: &PluginIdentity, origin: VersionOrigin) -> Self {
-        Self {
-            kind: identity.0.world().to_owned(),
-            name: identity.1.clone(),
-            origin,
-            active: None,
-            previous: None,
-            has_previous: false,
-            candidate: None,
-            proposed: None,
-            approved: None,
-            directory_file: None,
-            retry: false,
-            disabled: false,
-            review: Review::default(),
-            probation_accepted: None,
-        }
-    }
-
-    /// Records that a file of `plugins.directory` became active without a rollout.
-    pub(crate) fn activate_file(&mut self, file: PluginDigests) {
-        self.candidate.take_if(|candidate| *candidate == file);
-        self.origin = VersionOrigin::Directory;
-        self.retry = false;
-        self.probation_accepted = None;
-        self.active = Some(file.clone());
-        self.directory_file = Some(file);
-    }
-
-    /// Forgets the candidate, which has become active or was rolled back.
-    pub(crate) fn clear_candidate(&mut self) {
-        self.candidate = None;
-        self.approved = None;
-        self.review = Review::default();
-    }
-
-    pub(crate) fn digests(&self) -> impl Iterator<Item = &PluginDigests> {
-        [&self.active, &self.previous, &self.candidate, &self.proposed].into_iter().flatten()
-    }
-}
-
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct StoreIndex {
+struct StoreIndex<Entry> {
     format: u32,
-    plugins: Vec<PluginEntry>,
+    plugins: Vec<Entry>,
+}
+
+fn decode_index(text: &[u8]) -> Result<Vec<PluginEntry>, String> {
+    let index: StoreIndex<Value> = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    let decode = match index.format {
+        INDEX_FORMAT => serde_json::from_value,
+        released::FORMAT => released::decode,
+        other => return Err(format!("unsupported format {other}, expected {INDEX_FORMAT}")),
+    };
+    index.plugins.into_iter().map(|entry| decode(entry).map_err(|error| error.to_string())).collect()
 }
 
 /// The installed plugin versions.
@@ -148,12 +77,8 @@ impl PluginStore {
             Err(source) => return Err(PluginStoreError::File { path, source }),
         };
         let invalid = |reason: String| PluginStoreError::InvalidIndex { path: path.clone(), reason };
-        let index: StoreIndex = serde_json::from_slice(&text).map_err(|error| invalid(error.to_string()))?;
-        if index.format != INDEX_FORMAT {
-            return Err(invalid(format!("unsupported format {}, expected {INDEX_FORMAT}", index.format)));
-        }
         let mut entries = BTreeMap::new();
-        for entry in index.plugins {
+        for entry in decode_index(&text).map_err(invalid)? {
             let kind = PluginKind::from_world(&entry.kind)
                 .ok_or_else(|| invalid(format!("unknown plugin kind {:?}", entry.kind)))?;
             entries.insert((kind, entry.name.clone()), entry);
@@ -174,13 +99,18 @@ impl PluginStore {
         self.entries.iter()
     }
 
-    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&PluginIdentity, &PluginEntry) -> bool) {
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&PluginIdentity, &mut PluginEntry) -> bool) {
         self.entries.retain(|identity, entry| keep(identity, entry));
     }
 
     /// Returns the entry of a plugin, creating it if needed.
-    pub(crate) fn entry(&mut self, identity: &PluginIdentity, origin: VersionOrigin) -> &mut PluginEntry {
-        self.entries.entry(identity.clone()).or_insert_with(|| PluginEntry::new(identity, origin))
+    pub(crate) fn entry(&mut self, identity: &PluginIdentity) -> &mut PluginEntry {
+        self.entries.entry(identity.clone()).or_insert_with(|| PluginEntry::new(identity))
+    }
+
+    /// Records that a stored file of the plugin directory runs provisionally.
+    pub fn run_file(&mut self, package: &PluginPackage) {
+        self.entry(&package.component.identity()).run_file(package.digests().id());
     }
 
     /// Writes the files of a package unless they exist. Blocks on the disk.
