@@ -37,6 +37,7 @@ mod plugin_restarts;
 mod plugins;
 mod pushes;
 mod readiness;
+mod rollout_accidents;
 mod rollouts;
 mod secret_rotation;
 mod secrets;
