@@ -86,7 +86,10 @@ SLOW_SERVERS = tuple(
 # Scenarios that start every SDK.
 EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
 # The tests of `cluster` that compile a series of plugins, or wait for the stages of a rollout.
-SLOW_ROLLOUTS = ("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*")
+SLOW_ROLLOUTS = (
+    *("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*"),
+    "cluster::rollout_accidents::rollback_*",
+)
 ACCIDENT_TOOLS = ("production", "java-2", "go-grpc")
 
 

@@ -185,6 +185,26 @@ fn no_paused_or_rolled_back_version_revives_a_sick_server() {
     }
 }
 
+#[test]
+fn rollback_is_refused_unless_a_member_has_the_previous_version() {
+    let mut site = Site::start(false, None);
+    let manifest = |site: &Site| site.status(0)["versions"][0]["manifestSha256"].clone();
+    let first = manifest(&site);
+    site.deliver(None, RIGHT, "second");
+    site.wait_replaced(&first);
+    let second = manifest(&site);
+    (0..3).for_each(|member| site.crash(member, true));
+    let (code, output) = muster_at(site.cluster.node(1), &["plugin", "rollback", NAME]);
+    assert!(code == Some(1) && output.contains("the previous version cannot be loaded"), "{output}");
+    assert_eq!(manifest(&site), second);
+
+    site.deliver(None, RIGHT, "third");
+    site.wait_replaced(&second);
+    site.crash(1, true);
+    site.command(1, &["rollback", NAME]);
+    assert_eq!(manifest(&site), second);
+}
+
 /// Returns a site of the last release. Only the member that probes the sick server has the wrong version,
 /// which it has paused.
 fn released_site_with_a_pause() -> (Site, usize) {

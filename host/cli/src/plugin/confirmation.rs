@@ -1,4 +1,4 @@
-//! Waits until a rollback or a signature has reached every member that responds.
+//! Waits until a rollback or an installation has reached every member that responds.
 
 use super::availability::{list_members, plugins};
 use crate::Failure;
@@ -47,13 +47,21 @@ pub(super) fn have_one_version(members: &[MemberPlugins]) -> bool {
     all().filter(counts).map(digests).collect::<BTreeSet<_>>().len() <= 1
 }
 
-/// Returns whether the members that run the `installed` version have its signature.
-pub(super) fn have_signature(members: &[MemberPlugins], installed: &InstalledPlugin) -> bool {
-    let versions = members.iter().flat_map(plugins).flat_map(PluginVersions::in_use);
-    let versions =
-        versions.filter(|version| version.has_digests(&installed.sha256, &installed.manifest_sha256));
-    let mut signatures = versions.filter_map(|version| version.signatures.as_ref());
-    signatures.all(|stored| installed.signature_sha256.iter().all(|signature| stored.contains(signature)))
+/// Returns whether every member that responds runs the `installed` version with its signature.
+/// A member that lacks unsigned files is excused, because they may be copied to one member at a time.
+pub(super) fn have_installed(members: &[MemberPlugins], installed: &InstalledPlugin) -> bool {
+    let has_version = |plugin: &PluginVersions| {
+        let found =
+            plugin.in_use().find(|one| one.has_digests(&installed.sha256, &installed.manifest_sha256));
+        let Some(version) = found else {
+            return plugin.obstacle.is_some() && installed.signature_sha256.is_none();
+        };
+        let is_signed =
+            |stored: &Vec<String>| installed.signature_sha256.iter().all(|one| stored.contains(one));
+        matches!(version.state, State::Active | State::Quarantined)
+            && version.signatures.iter().all(is_signed)
+    };
+    members.iter().filter_map(|member| member.plugins.as_ref()).all(|all| all.iter().any(has_version))
 }
 
 pub(super) async fn read_members(

@@ -5,7 +5,7 @@ use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
 use super::confirmation::{
-    confirm, have_one_version, have_signature, in_use_now, read_members, rollback_summary, withdrawn,
+    confirm, have_installed, have_one_version, in_use_now, read_members, rollback_summary, withdrawn,
 };
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
@@ -167,11 +167,14 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
         print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
         if install.wait {
             let code = wait_for_rollout(server, &name, kind.world(), &stored).await?;
-            if code == exit::OK && stored.signature_sha256.is_some() {
-                let advice =
-                    "A member does not accept the signature. Add its key to plugins.trust-keys on all.";
-                confirm(server, (&name, Some(kind.world())), |all| have_signature(all, &stored), advice)
-                    .await?;
+            if code == exit::OK {
+                let advice = format!(
+                    "`muster plugin status {name} --cluster` says what each member waits for. If one does not \
+                     accept the signature, add its key to plugins.trust-keys there."
+                );
+                let is_complete = |all: &[MemberPlugins]| have_installed(all, &stored);
+                let members = confirm(server, (&name, Some(kind.world())), is_complete, &advice).await?;
+                availability::obstacles(&members).for_each(warn);
             }
             return Ok(code);
         }

@@ -396,6 +396,10 @@ impl DesiredPlugin {
     /// Returns the removed version and whether it was active.
     fn roll_back(&mut self, serial: u64) -> Option<(PluginDigests, bool)> {
         if let Some(candidate) = self.candidate.take_if(|candidate| candidate.serial == serial) {
+            // Members that differed under 0.7.0 may already run it.
+            if self.is_adopted && self.active.is_none() {
+                self.set_withdrawn(&candidate.version.id(), true);
+            }
             return Some((candidate.version, false));
         }
         if self.active_serial != serial || !self.has_previous {

@@ -5,7 +5,7 @@
 //! on its own authority, *provisionally*, in two cases only: the row has no version of the plugin, or the
 //! plugin is the lookup and there is no leader.
 
-use super::desired::{CandidateVersion, DesiredPlugin, PluginOp, may_activate};
+use super::desired::{CandidateVersion, DesiredPlugin, PluginOp, Promotion, may_activate};
 use super::difference::{Difference, merge_differences};
 use super::reason::RollbackReason;
 use super::version::{PluginDigests, VersionId};
@@ -347,20 +347,35 @@ impl MemberVersions {
         if row.review.is_paused() {
             return None;
         }
-        match trial.map_or_else(|| self.vote_without_trial(row, candidate), |trial| trial.ready) {
-            Some(exercised) if candidate.ready.get(&node) != Some(&exercised) => {
-                Some(PluginOp::Ready { serial, node, exercised })
-            }
-            _ => may_activate(candidate, &self.voters).then_some(PluginOp::Activate { serial }),
+        let can_compare = self.can_compare(row) || candidate.promotion == Promotion::Active;
+        let vote = match trial {
+            Some(trial) => trial.ready.map(|exercised| exercised && can_compare),
+            None => self.vote_without_trial(row, candidate),
+        };
+        if let Some(exercised) = vote.filter(|exercised| candidate.ready.get(&node) != Some(exercised)) {
+            return Some(PluginOp::Ready { serial, node, exercised });
         }
+        // If no member has a version left, the candidate is better than none.
+        let is_only_version = !can_compare
+            && trial.is_some_and(|trial| trial.ready.is_some())
+            && !self.voters.is_empty()
+            && self.voters.iter().all(|voter| candidate.ready.contains_key(voter));
+        (is_only_version || may_activate(candidate, &self.voters)).then_some(PluginOp::Activate { serial })
     }
 
-    /// A member that runs the candidate agrees. One without its files does not hold it back.
+    /// Returns `false` if the cluster has a version, but this member has none to compare a candidate with.
+    fn can_compare(&self, row: &DesiredPlugin) -> bool {
+        row.active.is_none() || self.running.is_some() || self.is_bundled
+    }
+
+    /// A member that runs the candidate agrees. One without its files does not hold it back, unless it could
+    /// compare the candidate and no other member has.
     fn vote_without_trial(&self, row: &DesiredPlugin, candidate: &CandidateVersion) -> Option<bool> {
         if self.running == Some(candidate.version.id()) {
             return self.awaited_active(row).is_none().then_some(true);
         }
-        (self.has_awaited_files && self.lacks(&candidate.version)).then_some(false)
+        let is_needed = self.can_compare(row) && !candidate.ready.values().any(|exercised| *exercised);
+        (self.has_awaited_files && self.lacks(&candidate.version) && !is_needed).then_some(false)
     }
 
     /// Returns the refusal and the serial of its version, while it would still change the row.

@@ -132,6 +132,18 @@ fn a_member_without_the_file_keeps_its_version_and_vetoes_when_the_file_arrives(
 }
 
 #[test]
+fn a_file_on_a_new_disk_is_activated_uncompared_only_if_no_member_has_a_version() {
+    let mut cluster = Cluster::new(3, FetchPolicy::Nothing, false);
+    cluster.copy_to_all(0);
+    for (member, running) in [(0, [None, Some(0), Some(0)]), (1, [None, None, Some(0)]), (2, [Some(1); 3])] {
+        cluster.copy(member, files(1, 0));
+        cluster.restart(member, true);
+        cluster.settle();
+        assert_eq!(cluster.running(), running);
+    }
+}
+
+#[test]
 fn the_row_inherits_agreement_a_pause_and_disagreement() {
     let upgraded = |decisions: [(u64, u64, bool); 3]| {
         let mut cluster = Cluster::new(3, FetchPolicy::All, false);
@@ -156,6 +168,14 @@ fn the_row_inherits_agreement_a_pause_and_disagreement() {
     let differing = upgraded([(0, 1, false), (1, 1, false), (0, 1, false)]);
     assert_eq!(differing.running(), [Some(0), Some(1), Some(0)]);
     assert_eq!(differing.members[0].state.obstacle(differing.row()), Some(Obstacle::Disagreement));
+
+    // One member had paused the version that the others run.
+    let mut split = upgraded([(0, 1, true), (1, 1, false), (1, 1, false)]);
+    split.members[1].state.stored.push(files(0, 0));
+    split.members[1].state.previous = Some(Some(files(0, 0).id()));
+    split.commit(&RowProposal::Rollout(model::roll_back(split.row().serial)));
+    split.settle();
+    assert_eq!(split.running(), [Some(0), Some(0), None]);
 }
 
 fn install(row: &DesiredPlugin, number: u64, signature: u64) -> Option<DesiredPlugin> {

@@ -167,7 +167,7 @@ impl Cluster {
         }
         let is_open = state.running.is_none() || (is_lookup && state.is_provisional);
         if let Some(file) = file.filter(|file| is_open && number(&file.id()) != INVALID)
-            && (is_lookup || state.handled_file.as_ref() != Some(&file))
+            && ((is_lookup && state.running.is_none()) || state.handled_file.as_ref() != Some(&file))
         {
             state.running = Some(file.id());
             state.is_provisional = true;

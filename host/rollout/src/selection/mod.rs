@@ -90,10 +90,10 @@ impl PluginSelection {
             }
             let is_lookup = *identity == (PluginKind::MemberLookup, settings.lookup.kind.clone());
             let is_needed = !has_version && named_plugins(settings).any(|(_, named)| named == *identity);
+            let is_unhandled = entry.handled_file.iter().all(|file| !file.is(&version));
             // A bundled version that has run here is a recorded one.
-            let is_new =
-                !(has_version && is_known) && entry.handled_file.iter().all(|file| !file.is(&version));
-            if is_needed || is_new || (is_lookup && entry.is_provisional) {
+            let is_recorded = has_version && is_known && !(is_lookup && entry.is_provisional);
+            if is_needed || (is_unhandled && !is_recorded) {
                 entry.run_file(version);
                 active.insert(identity.clone(), package.component.clone());
             } else if is_lookup {
@@ -121,6 +121,20 @@ impl PluginSelection {
     pub async fn load(self, host: &PluginHost) -> Result<PluginStore, PluginsError> {
         for file in &self.skipped {
             tracing::warn!(error = %file.error, "skipping file in plugins.directory");
+        }
+        for (identity, package) in &self.files {
+            let version = package.digests().id();
+            let is_waiting = |entry: &PluginEntry| {
+                entry.active.as_ref() != Some(&version)
+                    && entry.handled_file.iter().all(|file| !file.is(&version))
+            };
+            if self.store.get(identity).is_some_and(is_waiting) {
+                tracing::warn!(
+                    path = %package.component.origin.display(),
+                    "starting with the recorded version; this file gets a rollout afterwards. Use its new \
+                     settings only once it is active"
+                );
+            }
         }
         plugins::load_deferring_bundled(host, self.components.clone()).await?;
         for ((kind, name), _) in self.store.all().filter(|(_, entry)| entry.disabled) {

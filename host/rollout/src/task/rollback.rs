@@ -3,6 +3,7 @@
 use super::RolloutTask;
 use crate::RolloutError;
 use crate::candidate::LocalCandidate;
+use crate::file_transfer::{fetch, is_on_any_member};
 use crate::history::HistoryEvent;
 use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
@@ -131,7 +132,8 @@ impl RolloutTask {
     }
 
     /// Checks that the previous version loads and does not reject the settings in use. It would ignore them
-    /// in a service, and in the settings file they would prevent the next start.
+    /// in a service, and in the settings file they would prevent the next start. If no member had its files,
+    /// the rollback would leave the cluster without a version.
     ///
     /// Only for an operator's request: automatic and replicated rollbacks are never refused.
     pub(super) async fn check_previous(
@@ -142,9 +144,18 @@ impl RolloutTask {
         let entry = self.store.entry(identity);
         let previous = row.previous.as_ref().map(PluginDigests::id).or_else(|| entry.previous.clone());
         let is_own = entry.has_previous && entry.previous == previous && entry.active == row.active_id();
-        // Other members may have a version that this one never ran.
-        if !is_own && self.context.links.is_some() {
-            return Ok(());
+        let lacked = row.previous.as_ref().filter(|files| entry.files(&files.id()).is_none());
+        if let Some((files, links)) = lacked.zip(self.context.links.clone()) {
+            // Unsigned files do not travel, so this member cannot test them.
+            if !self.trust.accepts_installations() && is_on_any_member(&links, files).await {
+                return Ok(());
+            }
+            let may_fetch = self.trust.accepts_unsigned_installations()
+                || (self.trust.accepts_installations() && files.signature.is_some());
+            if may_fetch && let Some(package) = fetch(&links, files).await {
+                self.check_admissible(&package, VersionOrigin::Installed)?;
+                self.store_package(&package, VersionOrigin::Installed).await?;
+            }
         }
         let version = match self.plugin(identity).previous.clone().filter(|_| is_own) {
             Some(version) => version,
