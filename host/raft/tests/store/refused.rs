@@ -127,9 +127,9 @@ async fn file_that_opens_as_empty_is_rejected_beside_a_commit_counter() {
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
-    put_meta(&path, "format", "8");
+    put_meta(&path, "format", "9");
     let error = assert_rejected(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 8, supported: 7, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 9, supported: 8, .. }), "{error:?}");
 }
 
 #[tokio::test]
