@@ -148,7 +148,8 @@ fn a_connection_is_explained_by_its_member(cluster: &Cluster) {
                 node,
                 &format!("/nacos/v3/admin/muster/explain/subscriber?serviceName={service}&ip=127.0.0.1"),
             );
-            let subscriber = json!({"ip": "127.0.0.1", "app": "orders-app", "agent": AGENT, "subscriptions": 1, "member": holder});
+            let subscriber = json!({"ip": "127.0.0.1", "app": "orders-app", "agent": AGENT, "subscriptions": 1,
+                "member": holder, "push": {"state": "acknowledged", "since": null}});
             let is_full = list["subscriber"] == subscriber && list["instances"][0]["leftOutBy"] == "clusters";
             ensure(is_full && list["missingMembers"].is_null(), || list.to_string())?;
             let instance = data(
