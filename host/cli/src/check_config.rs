@@ -87,7 +87,9 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
         return;
     };
     for skipped in skipped_files {
-        findings.warnings.push(format!("the node will skip this file: {}", skipped.error));
+        // The node starts without it, but pipelines rely on this command to catch a modified file.
+        let list = if skipped.has_broken_signature() { &mut findings.errors } else { &mut findings.warnings };
+        list.push(format!("the node will skip this file: {}", skipped.error));
     }
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);
     let loaded = findings.record(plugins::load_deferring_bundled(&host, components).await);

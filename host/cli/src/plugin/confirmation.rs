@@ -1,8 +1,8 @@
 //! Waits until a rollback or an installation has reached every member that responds.
 
-use super::availability::{list_members, plugins};
-use crate::Failure;
+use super::availability::{list_members, obstacles, plugins};
 use crate::node_api::NodeClient;
+use crate::{Failure, warn};
 use muster_api::plugins::{
     InstalledPlugin, MemberPlugins, PluginVersion, PluginVersionState as State, PluginVersions,
 };
@@ -12,6 +12,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Allows 15 s, in which a member may have to compile the previous version.
 const MAX_POLLS: u32 = 30;
+/// Allows 2 minutes while a member that has been away compiles and compares a version.
+const MAX_POLLS_DURING_CATCH_UP: u32 = 240;
 
 /// Returns each member's versions of a plugin, or fails with `advice` if they stay incomplete.
 pub(super) async fn confirm(
@@ -26,7 +28,11 @@ pub(super) async fn confirm(
         if is_complete(&members) {
             return Ok(members);
         }
-        if polls == MAX_POLLS {
+        let mut versions = members.iter().flat_map(plugins).flat_map(PluginVersions::in_use);
+        let is_catching_up =
+            versions.any(|one| matches!(one.state, State::Preparing | State::Shadow | State::Canary));
+        if polls >= if is_catching_up { MAX_POLLS_DURING_CATCH_UP } else { MAX_POLLS } {
+            obstacles(&members).for_each(warn);
             let members = describe(&members);
             return Err(Failure::failed(format!(
                 "the command has not reached every member:\n{members}\n{advice}"

@@ -169,8 +169,8 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
             let code = wait_for_rollout(server, &name, kind.world(), &stored).await?;
             if code == exit::OK {
                 let advice = format!(
-                    "`muster plugin status {name} --cluster` says what each member waits for. If one does not \
-                     accept the signature, add its key to plugins.trust-keys there."
+                    "`muster plugin status {name} --cluster` says what each member waits for. If one does \
+                     not accept the signature, add its key to plugins.trust-keys there."
                 );
                 let is_complete = |all: &[MemberPlugins]| have_installed(all, &stored);
                 let members = confirm(server, (&name, Some(kind.world())), is_complete, &advice).await?;

@@ -13,7 +13,7 @@ use crate::version_store::{PluginEntry, PluginStore};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::PluginDigests;
 use muster_settings::Settings;
-use muster_trust::{TrustPolicy, sha256};
+use muster_trust::{TrustError, TrustPolicy, sha256};
 use muster_wasm::PluginHost;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -46,6 +46,12 @@ pub struct SkippedFile {
 impl SkippedFile {
     fn new(package: &PluginPackage, error: PluginsError) -> Self {
         Self { path: package.component.origin.clone(), plugin: Some(package.component.identity()), error }
+    }
+
+    /// Returns whether its signature is invalid, whatever the trust policy is.
+    pub const fn has_broken_signature(&self) -> bool {
+        use TrustError::{InvalidSignature, Malformed};
+        matches!(self.error, PluginsError::Trust { source: InvalidSignature { .. } | Malformed(_), .. })
     }
 
     fn contains(&self, identity: &PluginIdentity) -> bool {
