@@ -19,7 +19,7 @@ pub struct BuildArgs {
     /// Project directory
     #[arg(default_value = ".")]
     project: PathBuf,
-    /// Rust: first replace the project's copy of the SDK, in muster-sdk/, with this program's
+    /// Rust: first replace the project's copy of the SDK with this program's
     #[arg(long)]
     update_sdk: bool,
 }

@@ -24,7 +24,8 @@ struct TestNode {
 }
 
 impl TestNode {
-    /// Returns a node at 60 s whose subscribers have had their first pushes. Each is named after its clusters.
+    /// Returns a node at 60 s whose subscribers have had their first pushes. Each is named after its
+    /// clusters.
     fn with_subscribers(clusters: &[&str]) -> Self {
         let mut node = Self::default();
         node.register("a", instance(1, "A"));

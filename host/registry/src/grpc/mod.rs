@@ -193,7 +193,8 @@ impl GrpcNaming {
     }
 
     async fn remove_client(&self, connection: &Connection) {
-        let (client, is_moving) = (client(connection), connection.is_moving());
+        let client = client(connection);
+        let is_moving = connection.is_moving();
         // Nothing else removes a connection's instances.
         self.naming.step_eventually(move |naming, now| naming.end_connection(now, &client, is_moving)).await;
     }

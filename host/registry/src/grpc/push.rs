@@ -1,7 +1,7 @@
 //! Pushes to gRPC connections.
 //!
-//! A list is encoded and compressed once for all subscribers that get the same one, and queued in one slot per
-//! connection and service.
+//! A list is encoded and compressed once for all subscribers that get the same one, and queued in one slot
+//! per connection and service.
 
 use super::{GrpcNaming, client};
 use crate::encoded::InstanceIndices;
@@ -156,7 +156,8 @@ impl GrpcNaming {
                 .collect();
             let selections = self.lists.select_for(&snapshot, &subscribers).await;
             for ((clusters, connection), indices) in turn.into_iter().zip(selections) {
-                let (keys, uses_gzip) = (self.keys_for(&connection), connection.uses_gzip());
+                let keys = self.keys_for(&connection);
+                let uses_gzip = connection.uses_gzip();
                 let list = lists.entry(ListVariant { clusters, indices, keys, uses_gzip });
                 let list = list.or_insert_with_key(|variant| self.encode_push(&snapshot, variant));
                 connection.push(self.clock.now(), slot.clone(), list.clone(), batch.since);
@@ -176,7 +177,8 @@ impl GrpcNaming {
         } else {
             PushTail::Plain(tail.into())
         };
-        let (grpc_naming, service) = (self.clone(), snapshot.key.clone());
+        let grpc_naming = self.clone();
+        let service = snapshot.key.clone();
         Arc::new(EncodedPush { grpc_naming, service, before_time: head, after_time })
     }
 }

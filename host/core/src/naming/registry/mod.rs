@@ -125,7 +125,8 @@ pub(super) struct ServiceEntry {
     /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
-    /// The low bits of the latest time at which a subscriber's list may have changed. They fit beside the flags.
+    /// The low bits of the latest time at which a subscriber's list may have changed. They fit beside the
+    /// flags.
     changed_at: u32,
     /// `None` if the next list must be repaired or rebuilt.
     draft: Option<ListDraft>,

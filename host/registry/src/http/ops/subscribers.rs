@@ -112,7 +112,8 @@ pub(crate) async fn local(
     app: &NamingApi,
     query: &SubscriberQuery,
 ) -> Result<Vec<(Arc<Subscription>, Option<PushState>)>, ApiError> {
-    let (service, ip) = (query.service.clone(), query.ip.clone());
+    let service = query.service.clone();
+    let ip = query.ip.clone();
     let matches = move |one: &Arc<Subscription>| ip.as_deref().is_none_or(|ip| ip == &*one.ip);
     Ok(push_state::of(app, move |naming| naming.subscribers(&service).into_iter().filter(matches).collect())
         .await?)
