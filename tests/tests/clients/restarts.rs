@@ -1,7 +1,7 @@
 //! Restarts under real clients. Some of many Java providers reconnect twice, mostly on a busy machine.
 
 use crate::common::{healthy_host, register_anchor};
-use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_3};
+use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_3, Sdk};
 use muster_tests::clock::FakeClock;
 use muster_tests::ports::free_port;
 use muster_tests::wait::{ensure, pause};
@@ -95,17 +95,27 @@ fn restarts_of_a_cluster_push_no_empty_list() {
     }
 }
 
-/// The list changes while its subscribers move, and the clock of their next member may be behind.
 #[test]
 fn subscribers_hold_the_current_list_after_each_member_has_restarted() {
-    let clocks = [0, 4, 8].map(|seconds| {
+    change_while_subscribers_move([0, 0, 0], [&JAVA_3, &GO_GRPC, &PYTHON_3]);
+}
+
+/// The Java SDK would store such a list without calling its listeners, which `pushes.md` states as a limit.
+#[test]
+fn subscribers_hold_the_current_list_after_a_move_to_a_slower_clock() {
+    change_while_subscribers_move([0, 4, 8], [&GO_GRPC, &PYTHON_3]);
+}
+
+/// Restarts each member, from the last to the first, and changes the list while it is down.
+fn change_while_subscribers_move<const N: usize>(clock_leads: [i64; 3], sdks: [&'static Sdk; N]) {
+    let clocks = clock_leads.map(|seconds| {
         let clock = FakeClock::new();
         clock.set_offset(seconds);
         clock
     });
     let mut cluster = Cluster::start_with_clocks(&clocks);
     cluster.wait_all_ready();
-    let consumers = Client::start_for_cluster([&JAVA_3, &GO_GRPC, &PYTHON_3], cluster.ports());
+    let consumers = Client::start_for_cluster(sdks, cluster.ports());
     let mut hosts = Vec::new();
     let mut add = |node: &Node, count: usize| {
         for _ in 0..count {
