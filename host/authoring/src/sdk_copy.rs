@@ -85,7 +85,8 @@ mod tests {
     #[test]
     fn only_an_older_copy_is_reported_and_replaced() {
         let root = tempfile::tempdir().unwrap();
-        let (root, copy) = (root.path(), root.path().join(DIRECTORY));
+        let root = root.path();
+        let copy = root.join(DIRECTORY);
         assert!(outdated_warning(root).is_none() && update(root).is_err(), "there is no copy");
         write(root).unwrap();
         assert_eq!(outdated_warning(root), None);

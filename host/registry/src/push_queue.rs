@@ -176,7 +176,8 @@ mod tests {
 
     #[tokio::test]
     async fn large_push_lets_other_services_and_tasks_go_first() {
-        let (queue, stop) = (PushQueue::default(), CancellationToken::new());
+        let queue = PushQueue::default();
+        let stop = CancellationToken::new();
         queue.put(Millis(0), snapshot("large", 1), (1..=1_000).map(|port| subscription("large", port)));
         queue.put(Millis(0), snapshot("small", 1), [subscription("small", 1)]);
         stop.cancel();

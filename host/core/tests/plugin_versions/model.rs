@@ -351,7 +351,8 @@ impl Cluster {
                     && serial == row.serial
                     && row.has_previous =>
             {
-                let (differences, approved) = (differences(), String::new());
+                let differences = differences();
+                let approved = String::new();
                 state.refusal = Some(PluginOp::Pause { serial, node: state.node, differences, approved });
             }
             _ if trial.is_activated => {

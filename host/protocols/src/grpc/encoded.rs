@@ -85,7 +85,8 @@ mod tests {
             |count: u64| (0..count).map(|n| (n * n * 7_919 % 1_000_003).to_string()).collect::<String>();
         // The longest head needs several stored blocks, and the longest tail several frames.
         for (head, tail) in [(0, 0), (20, 1_000), (20, 50_000), (30_000, 10)] {
-            let (head, tail) = (numbers(head), numbers(tail));
+            let head = numbers(head);
+            let tail = numbers(tail);
             let message =
                 EncodedMessage::compressed("T", head.as_bytes(), &CompressedTail::new(tail.as_bytes()));
             let framed = message.into_chunks().collect::<Vec<_>>().concat();

@@ -68,7 +68,7 @@ impl RolloutTask {
         let upgraded = self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL);
         let version = match self.check_admissible(package, VersionOrigin::Installed) {
             Ok(()) => self.store_package(package, VersionOrigin::Installed).await?,
-            // The request may still select the file in this node's directory, whoever sends it.
+            // An untrusted upload may still select an identical file in this node's directory.
             Err(error) => {
                 let file = self.plugins.get(&identity).and_then(|plugin| plugin.file.clone());
                 let file = file.filter(|file| file.is(&package.digests().id())).ok_or(error)?;

@@ -225,7 +225,8 @@ mod tests {
 
     /// Returns the time of each push and of its earliest change, for these changes of a service.
     fn push_times(entries: usize, changes: &[(u64, ListChange)]) -> Vec<(u64, u64)> {
-        let (mut pushes, mut times) = (PushScheduler::new(DELAY), Vec::new());
+        let mut pushes = PushScheduler::new(DELAY);
+        let mut times = Vec::new();
         for now in (0..8_000).map(Millis) {
             for (_, change) in changes.iter().filter(|(at, _)| *at == now.0) {
                 pushes.schedule_change(now, &service(), &ArcStr::new(), *change);
@@ -269,7 +270,8 @@ mod tests {
 
     #[test]
     fn single_push_joins_a_change_but_does_not_hasten_it() {
-        let (mut pushes, client) = (PushScheduler::new(DELAY), ClientId::address("127.0.0.1", 80, true));
+        let mut pushes = PushScheduler::new(DELAY);
+        let client = ClientId::address("127.0.0.1", 80, true);
         let take = |pushes: &mut PushScheduler, now| {
             let due = pushes.take_due(Millis(now)).into_iter();
             Vec::from_iter(

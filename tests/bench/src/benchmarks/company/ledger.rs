@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// What the clients received during one step.
+/// Counts of the messages that the clients received during one step.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) pushes: usize,

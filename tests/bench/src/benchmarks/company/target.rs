@@ -21,7 +21,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Period of the timer that detects stalls.
 const TICK: Duration = Duration::from_millis(20);
 
-/// What the target saw during one step.
+/// Statistics of the target's probes during one step.
 #[derive(Debug)]
 pub(super) struct Probes {
     pub(super) total: usize,

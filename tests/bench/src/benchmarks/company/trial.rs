@@ -19,7 +19,7 @@ const DEPLOYED_APPLICATIONS: u8 = 5;
 /// Processes that each deployed application replaces.
 const REPLACEMENTS: u8 = 20;
 const DARK_ZONE: u8 = 0;
-/// Time from the start of a step after which it is given up.
+/// Timeout of one step.
 const STEP_LIMIT: Duration = Duration::from_secs(120);
 /// Time without a push that ends a step. A busy node may delay a push for 2 s.
 const QUIET_AFTER_PUSH: Duration = Duration::from_secs(3);
