@@ -521,3 +521,21 @@ tests:
               summary: a sees members that differ in contact
               runbook: operations/troubleshooting.html#members-differ
               description: Run `muster status` for the members and the fix.
+
+  - interval: 15s
+    input_series:
+      - series: muster_hook_failing{instance="a", hook="chat"}
+        values: 0x4 1x20 0x8
+      - series: muster_hook_failing{instance="b", hook="chat"}
+        values: 0x32
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MusterHookFails, exp_alerts: []}
+      - eval_time: 5m
+        alertname: MusterHookFails
+        exp_alerts:
+          - exp_labels: {severity: warning, hook: chat}
+            exp_annotations:
+              summary: The hook chat delivers no events
+              runbook: operations/monitoring.html#plugins-that-keep-failing
+              description: Its receiver gets no messages about outages. Run `muster status` for the cause.
+      - {eval_time: 7m, alertname: MusterHookFails, exp_alerts: []}

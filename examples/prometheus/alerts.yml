@@ -162,6 +162,16 @@ groups:
           summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
           runbook: operations/monitoring.html#plugins-that-keep-failing
 
+      # Route this alert past the hook's receiver, which may be what is down.
+      - alert: MusterHookFails
+        expr: max without (instance, pod) (muster_hook_failing) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The hook {{ $labels.hook }} delivers no events"
+          runbook: operations/monitoring.html#plugins-that-keep-failing
+          description: Its receiver gets no messages about outages. Run `muster status` for the cause.
+
       # A member that is not current omits this metric and the next, so the others decide.
       - alert: MusterServiceDown
         expr: max without (instance, pod) (muster_service_down) > 0

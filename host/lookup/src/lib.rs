@@ -407,7 +407,7 @@ impl<M: SourceFactory> LookupTask<M> {
         let (NewSource { source, schedule }, (members, cookie, next)) = checked.inspect_err(|error| {
             tracing::warn!(requested = kind, running, %error, "failed to switch the lookup");
         })?;
-        self.plugin_failures.record_success(&failure_subject(&running));
+        self.plugin_failures.forget(&failure_subject(&running));
         self.source = source;
         self.schedule = schedule;
         self.failures = 0;

@@ -17,8 +17,9 @@ pub use muster_core::plugin_failure::FailureKind;
 /// Consecutive failures, and the time that they must span, after which a failure is lasting.
 const MIN_FAILURES: u64 = 3;
 const MIN_DURATION: Millis = Millis(10_000);
-/// A failure that does not recur is forgotten, since its subject may be gone: after this time, or after
-/// [`MISSED_INTERVALS`] times the interval between the last two failures if that is longer.
+/// The failure of an instance or subscriber is forgotten unless it recurs, since its subject may be gone:
+/// after this time, or after [`MISSED_INTERVALS`] times the interval between the last two failures if that is
+/// longer.
 const MIN_RETENTION: Millis = Millis(30_000);
 const MISSED_INTERVALS: u64 = 3;
 /// Time for which a first failure is retained. The interval between calls is not known yet.
@@ -125,8 +126,12 @@ struct TrackedFailure {
 
 impl TrackedFailure {
     /// An entry from the future counts as expired: the date was set back.
+    ///
+    /// Hooks and lookups report their own removal, and may pause for long between attempts. So their failures
+    /// never expire.
     fn is_expired(&self, date: Millis) -> bool {
-        self.expires <= date || date + MIN_RETENTION < self.failure.last
+        let can_expire = !matches!(self.failure.kind, FailureKind::Hook | FailureKind::Lookup);
+        can_expire && (self.expires <= date || date + MIN_RETENTION < self.failure.last)
     }
 
     /// Returns whether the entry may be replaced when there is no room.
@@ -174,6 +179,8 @@ impl PluginFailures {
             failure.message = error.to_string().chars().take(MAX_MESSAGE_CHARS).collect();
         }
         failure.count += 1;
+        // The failure keeps its duration if the date was set back.
+        failure.since = failure.since.since(failure.last.since(date));
         failure.last = date;
         if is_lasting(failure) && !was_lasting {
             let PluginFailure { plugin, code, message, target, count, .. } = &*failure;
@@ -202,6 +209,18 @@ impl PluginFailures {
                 "plugin recovered"
             );
         }
+    }
+
+    /// Forgets the failure of a subject that this node no longer calls.
+    pub fn forget(&self, subject: &FailureSubject<'_>) {
+        self.remove(subject);
+    }
+
+    /// Returns whether the hook of this name has a lasting failure.
+    pub fn is_hook_failing(&self, name: &str) -> bool {
+        let entries = self.entries(FailureKind::Hook as usize);
+        let mut failures = entries.values().map(|entry| &entry.failure);
+        failures.any(|failure| failure.target.as_deref() == Some(name) && is_lasting(failure))
     }
 
     /// Returns the lasting failures.
@@ -281,6 +300,26 @@ mod tests {
         assert_eq!([total(1_499), total(1_500)], [1, 0]);
         fail(&failures, &check(3), &[9_000, 9_005, 9_010]);
         assert_eq!([total(9_010), total(2_000)], [1, 0], "the date was set back");
+    }
+
+    #[test]
+    fn failure_of_a_hook_or_lookup_ends_only_with_a_success_or_its_removal() {
+        let hook = FailureSubject::new(FailureKind::Hook, "webhook").with_target("chat");
+        let lookup = FailureSubject::new(FailureKind::Lookup, "dns");
+        let failures = PluginFailures::default();
+        let state =
+            |second| (failures.lasting(Millis::from_secs(second)).total, failures.is_hook_failing("chat"));
+        for subject in [hook, lookup] {
+            // A hook that has several events makes two attempts in a row, and then pauses.
+            fail(&failures, &subject, &[9_000, 9_010, 9_010]);
+        }
+        assert_eq!([state(9_010), state(900_000), state(1)], [(2, true); 3]);
+        fail(&failures, &hook, &[100]);
+        assert_eq!(state(100), (2, true), "the date was set back");
+        failures.record_success(&hook);
+        assert_eq!(state(100), (1, false));
+        failures.forget(&lookup);
+        assert_eq!(state(100), (0, false));
     }
 
     #[test]

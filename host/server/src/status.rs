@@ -195,6 +195,10 @@ impl StatusCollector {
         }
     }
 
+    pub(crate) fn is_hook_failing(&self, name: &str) -> bool {
+        self.0.sources.plugin_failures.is_hook_failing(name)
+    }
+
     /// Returns the plugins that keep failing, and the checks that give no verdicts.
     fn plugin_failures(&self, counters: Option<NamingCounters>) -> LastingFailures {
         let StatusSources { plugin_failures, clock, .. } = &self.0.sources;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const HOOK_FAILING: &str = r#"muster_hook_failing{hook="webhook"}"#;
 const FILTER: &str = "[[filter]]\nplugin = \"guest\"\nservice = \"zoned\"\ntimeout = \"5s\"\n";
 
 /// Creates a plugin directory with these kinds and guests, all named `guest`.
@@ -78,8 +79,14 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
         .text("lookup", "type", "address-server")
         .text("lookup", "max-interval", "1s")
         .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
-    let node = Node::with(config.append(FILTER));
-    source.set_status(401);
+    let hook = format!(
+        "[[hook]]\nplugin = 'webhook'\nevents = ['config.published']\nretry-delay = '100ms'\n\
+         settings = {{ url = 'http://127.0.0.1:{}/' }}\n",
+        source.port
+    );
+    let node = Node::with(config.append(FILTER).append(&hook));
+    source.set_status(404);
+    muster_tests::requests::publish(&node, "undelivered", "x");
     register_zones(&node);
     register_checked(&node, &json!({"type": "guest"}), 7);
     let _subscriber = subscribe(&node, "trap");
@@ -91,7 +98,8 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
         })
     };
 
-    let seen = wait_for_total(3);
+    let seen = wait_for_total(4);
+    assert!(node.metric(HOOK_FAILING) > 0.0);
     let fields = |item: &Value| {
         json!([item["kind"], item["plugin"], item["code"], item["serviceName"], item["target"]])
     };
@@ -101,6 +109,7 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
             json!(["lookup", "address-server", "lookup.failed", null, null]),
             json!(["check", "guest", "plugin.trap", "checked", "127.0.0.1:7"]),
             json!(["filter", "guest", "plugin.trap", "zoned", "127.0.0.1"]),
+            json!(["hook", "webhook", "hook.failed", null, "webhook"]),
         ]
     );
     assert!(seen["items"][0]["since"].as_u64() > Some(1_700_000_000_000), "{seen}");
@@ -108,7 +117,8 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
     assert_eq!(code, Some(1), "{text}");
     for part in [
         "the lookup address-server has failed",
-        "status 401",
+        "status 404",
+        "the hook webhook (webhook) has failed",
         "the check guest of instance 127.0.0.1:7 of public/DEFAULT_GROUP/checked has given no verdict",
         "the filter guest for subscriber 127.0.0.1 of public/DEFAULT_GROUP/zoned has failed",
     ] {
@@ -121,6 +131,7 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
 
     source.set_status(200);
     assert_eq!(wait_for_total(2)["items"][0]["kind"], "check");
+    assert!(node.metric(HOOK_FAILING) < 1.0);
 }
 
 /// Replaces the files in `dir` as the kubelet does: each is a link through `..data`, which is swapped.

@@ -84,7 +84,7 @@ impl Hooks {
             };
             let queue = previous.swap_remove(index);
             if queue.settings().plugin != settings.plugin {
-                self.failures.record_success(&failure_subject(&queue.settings()));
+                self.failures.forget(&failure_subject(&queue.settings()));
             }
             queue.lock().set_settings(settings);
             queue

@@ -49,7 +49,7 @@ impl Worker {
             () = self.deliver_until_stopped(stop) => {}
             never = self.log_drops() => match never {},
             () = self.queue.removed.cancelled() => {
-                self.failures.record_success(&failure_subject(&self.queue.settings()));
+                self.failures.forget(&failure_subject(&self.queue.settings()));
                 let events = self.queue.lock().stats().queued;
                 if events > 0 {
                     tracing::warn!(hook = self.queue.name, events, "removed a hook with undelivered events");
@@ -89,6 +89,10 @@ impl Worker {
                 && !self.peers.hand_over(member).await
             {
                 hand_over_at = self.clock.now() + HAND_OVER_RETRY;
+            }
+            // A success can then only happen on the other member, which reports its own failures.
+            if self.queue.lock().is_idle_standby() {
+                self.failures.forget(&failure_subject(&self.queue.settings()));
             }
             if let Err(due) = self.deliver_next().await {
                 let wait =
@@ -132,7 +136,10 @@ impl Worker {
         } else {
             tracing::info!(hook, events, reason, "hook failed to deliver events; retrying");
         }
-        self.failures.record_failure(self.clock.date(), &subject, &code, &reason);
+        // Nothing would end the failure of a plugin that a reload has replaced meanwhile.
+        if self.queue.settings().plugin == settings.plugin {
+            self.failures.record_failure(self.clock.date(), &subject, &code, &reason);
+        }
     }
 
     /// Calls the plugin for a batch, and classifies the result.

@@ -156,6 +156,12 @@ impl QueueState {
         }
     }
 
+    /// Returns whether another member delivers the events, and this node has none left.
+    pub(crate) fn is_idle_standby(&self) -> bool {
+        !self.deliverers.is_local_first()
+            && self.backlog.entries().chain(self.alerts.entries()).next().is_none()
+    }
+
     /// Returns the events that this node has to deliver, oldest first, without what it observed in isolation.
     pub(crate) fn events(&self) -> Vec<Arc<HookEvent>> {
         let lost_from = self.hold.as_ref().filter(|hold| hold.is_lost).map_or(u64::MAX, |hold| hold.first);

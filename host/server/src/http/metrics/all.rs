@@ -289,6 +289,8 @@ metrics! { CURRENT:
         "Events that were lost, because the queue was full or the receiver rejected them";
     HOOK_FAILURES = Counter "muster_hook_failures_total" ["hook"]
         "Delivery attempts that failed";
+    HOOK_FAILING = Gauge "muster_hook_failing" ["hook"]
+        "1 from three failed attempts in a row, over at least 10 s, until the next delivery";
 
     // The process, with the names that Prometheus's client libraries use.
     PROCESS_MEMORY = Gauge "process_resident_memory_bytes" []

@@ -152,7 +152,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_grpc_requests(&mut scrape, grpc);
     write_plugins(&mut scrape, &PluginSeries::collect(plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
-    write_events(&mut scrape, &app.events);
+    write_events(&mut scrape, &app.events, &app.collector);
     write_process(&mut scrape, &process);
     if call.path.starts_with(NACOS_PATH) {
         let machine = app.machine.clone();
@@ -435,7 +435,7 @@ fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
     write_labelled(&all::PLUGIN_VERDICTS, |plugin| &plugin.counters.verdicts);
 }
 
-fn write_events(scrape: &mut Scrape, api: &EventsApi) {
+fn write_events(scrape: &mut Scrape, api: &EventsApi, collector: &StatusCollector) {
     scrape.add_single(&all::EVENTS, api.events.count());
     scrape.add_single(&all::EVENT_STREAMS, api.streams.in_use());
     let hooks = api.events.hook_stats();
@@ -447,6 +447,8 @@ fn write_events(scrape: &mut Scrape, api: &EventsApi) {
     per_hook(&all::HOOK_QUEUED, |stats| stats.queued as u64);
     per_hook(&all::HOOK_DELIVERED, |stats| stats.delivered);
     per_hook(&all::HOOK_FAILURES, |stats| stats.failures);
+    let mut failing = scrape.metric(&all::HOOK_FAILING);
+    hooks.iter().for_each(|(hook, _)| failing.add(&[hook], u64::from(collector.is_hook_failing(hook))));
     let mut dropped = scrape.metric(&all::HOOK_DROPPED);
     for (hook, stats) in &hooks {
         dropped.add(&[hook, "overflow"], stats.overflowed);

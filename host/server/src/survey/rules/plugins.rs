@@ -151,7 +151,8 @@ fn describe(member: &str, failure: &PluginFailure) -> Finding {
         ),
         FailureKind::Hook => (
             format!("the hook {target} ({plugin})"),
-            "events are not delivered; check its endpoint and settings".into(),
+            "events are not delivered; check its endpoint and settings. The next delivery ends this report"
+                .into(),
         ),
     };
     let since = format_utc(failure.since, "%F %T UTC");
