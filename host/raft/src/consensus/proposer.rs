@@ -8,9 +8,12 @@ use crate::consensus::member_state::{NodeState, has_lost_quorum};
 use crate::consensus::network::CommittedWrite;
 use crate::consensus::state_machine::Raft;
 use crate::error::ProposeError;
-use crate::types::{CommandBatch, EncodedCommand, Fatal, MetricsWatch, TypeConfig};
+use crate::types::{CommandBatch, EncodedCommand, Fatal, LeaderId, MetricsWatch, TypeConfig};
 use openraft::ServerState;
 use openraft::errors::{ClientWriteError, RaftError};
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResponse;
+use openraft::vote::RaftLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -136,14 +139,17 @@ fn fail_batch(batch: Vec<Proposal>, reason: &ProposeError) {
 
 async fn write(raft: &Raft, metrics: &mut MetricsWatch, mut batch: Vec<Proposal>) {
     let current_term = metrics.borrow().current_term;
+    let leader = LeaderId::new(current_term, metrics.borrow().id);
     let outdated = batch.extract_if(.., |proposal| proposal.term.is_some_and(|term| term != current_term));
     fail_batch(outdated.collect(), &ProposeError::NoLeader);
     if batch.is_empty() {
         return;
     }
     let commands = batch.iter().map(|proposal| proposal.command.clone()).collect();
+    // The metrics can lag, so Raft itself must check the term.
+    let expected_leader = batch.iter().any(|proposal| proposal.term.is_some()).then_some(leader);
     let written = tokio::select! {
-        written = raft.client_write(CommandBatch { commands }) => written,
+        written = submit(raft, CommandBatch { commands }, expected_leader) => written,
         () = wait_for_lost_leadership(metrics) => {
             return fail_batch(batch, &ProposeError::LeaderLost);
         }
@@ -161,6 +167,18 @@ async fn write(raft: &Raft, metrics: &mut MetricsWatch, mut batch: Vec<Proposal>
         }
         Err(error) => fail_batch(batch, &propose_error(&error)),
     }
+}
+
+/// Writes `batch`, unless the leader is another than `expected_leader`.
+async fn submit(
+    raft: &Raft,
+    batch: CommandBatch,
+    expected_leader: Option<LeaderId>,
+) -> Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {
+    let Some(leader) = expected_leader else { return raft.client_write(batch).await };
+    let (responder, outcome) = ProgressResponder::complete_only();
+    raft.write(batch).with_leader(leader).responder(responder).await?;
+    outcome.await.map_err(|_| Fatal::Stopped)?.map_err(RaftError::APIError)
 }
 
 /// Waits until this node has lost leadership or its quorum.
