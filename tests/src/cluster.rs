@@ -2,6 +2,7 @@
 
 use crate::clock::FakeClock;
 use crate::config::Config;
+use crate::handshake_relay::HandshakeRelay;
 use crate::node::Node;
 use crate::ports::free_port;
 use crate::proxy::Proxy;
@@ -9,6 +10,7 @@ use crate::wait::{ensure, eventually};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::sync::OnceLock;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -29,6 +31,8 @@ pub struct Cluster {
     /// `addresses[i][j]` is the address at which node `i` reaches node `j`.
     addresses: Vec<Vec<String>>,
     proxies: Vec<(usize, usize, Proxy)>,
+    /// One for each node that has had to be admitted. Empty without proxies.
+    relays: Vec<OnceLock<HandshakeRelay>>,
     member_lists: TempDir,
 }
 
@@ -129,6 +133,7 @@ impl Cluster {
     /// If it fails to start.
     #[track_caller]
     pub fn start_node(&mut self, index: usize, prepare: impl FnOnce(&Path)) {
+        self.allow_admission(index);
         self.nodes[index] = Some(Node::with_data(self.configs[index].clone(), prepare));
     }
 
@@ -171,13 +176,28 @@ impl Cluster {
     pub fn replace(&mut self, removed: usize, added: usize) {
         let all: Vec<usize> = self.running().filter(|node| *node != removed).chain([added]).collect();
         self.write_member_lists(&all);
+        self.allow_admission(added);
         self.nodes[added] = Some(Node::with(self.configs[added].clone()));
     }
 
     /// Adds node `added` to every member list and returns its settings. The caller starts and owns the node.
     pub fn invite(&self, added: usize) -> Config {
         self.write_member_lists(&self.running().chain([added]).collect::<Vec<_>>());
+        self.allow_admission(added);
         self.configs[added].clone()
+    }
+
+    /// Makes a node's advertised address lead to it, as far as its admission needs.
+    fn allow_admission(&self, index: usize) {
+        let port = self.ports[index] + 1_001;
+        let start = || HandshakeRelay::start((Ipv4Addr::LOCALHOST, port).into(), (PROXIED_HOST, port).into());
+        self.relays.get(index).map(|relay| relay.get_or_init(start));
+    }
+
+    fn allow_admission_if_empty(&self, index: usize) {
+        if !self.node(index).data().join("muster.redb").exists() {
+            self.allow_admission(index);
+        }
     }
 
     /// Returns the main ports of all nodes, running or not.
@@ -187,8 +207,12 @@ impl Cluster {
 
     #[track_caller]
     fn start_first(&mut self, count: usize) {
+        let are_founders = self.nodes.iter().all(Option::is_none);
         for node in 0..count {
             if self.nodes[node].is_none() {
+                if !are_founders {
+                    self.allow_admission(node);
+                }
                 self.nodes[node] = Some(Node::with(self.configs[node].clone()));
             }
         }
@@ -224,6 +248,7 @@ impl Cluster {
             configs: Vec::new(),
             addresses: Vec::new(),
             proxies: Vec::new(),
+            relays: (0..count).filter(|_| use_proxies).map(|_| OnceLock::new()).collect(),
             member_lists,
         };
         for from in 0..count {
@@ -348,6 +373,7 @@ impl Cluster {
     /// If it fails to start.
     #[track_caller]
     pub fn revive(&mut self, index: usize) {
+        self.allow_admission_if_empty(index);
         self.nodes[index].as_mut().expect("it was started").start_again();
         self.killed[index] = false;
     }
@@ -358,6 +384,7 @@ impl Cluster {
     /// If it fails to start.
     #[track_caller]
     pub fn revive_with(&mut self, index: usize, customize: impl FnOnce(Config) -> Config) {
+        self.allow_admission_if_empty(index);
         self.configs[index] = customize(self.configs[index].clone());
         self.nodes[index].as_mut().expect("it was started").start_again_with(self.configs[index].clone());
         self.killed[index] = false;

@@ -13,6 +13,7 @@ pub mod config;
 pub mod dns;
 pub mod encryption;
 pub mod grpc;
+mod handshake_relay;
 pub mod http;
 pub mod ldap;
 pub mod linearizability;

@@ -19,7 +19,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_FAILED_CHECKS: u32 = 3;
 
 /// Why a listed member cannot be connected, if an operator must fix the cause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectFailure {
     /// The two members have no secret in common.
     #[error("the handshake fails because the two members do not have the same cluster.secret")]
@@ -27,6 +27,21 @@ pub enum ConnectFailure {
     /// The node there is of another cluster.
     #[error("it belongs to another Raft group, so the two exchange no data")]
     ForeignGroup(Standing),
+    /// The node there is of a group that a recovery has given up.
+    #[error("it still has the data of a Raft group that `muster raft recover` has given up")]
+    FormerGroup,
+    /// The node there has left this one's group by a recovery.
+    #[error("it was recovered with `muster raft recover`, which has given up this member's Raft group")]
+    Recovered,
+    /// The node there is not a voter, and its advertised address leads to another node.
+    #[error("its node.address, {0}, leads to another node")]
+    AddressTaken(String),
+    /// The node there is not a voter, and no node answers at its advertised address.
+    #[error("its node.address, {0}, is not reachable")]
+    AddressUnreachable(String),
+    /// The member reports one of those two failures about this node.
+    #[error("it does not reach this node at its node.address")]
+    RefusesThisAddress,
     /// The node there has the group and the id of this one.
     #[error("it has this node's id, so one of the two runs on a copy of the other's data directory")]
     SameId,
@@ -48,6 +63,11 @@ pub enum ConnectFailure {
          {PREVIOUS_RELEASE} first, or stop them all and start them with this release"
     )]
     OlderRelease,
+    /// Its release is the previous one, and the upgrade is complete.
+    #[error(
+        "it is refused, because it runs {PREVIOUS_RELEASE}, which cannot read the cluster's data any more"
+    )]
+    PreviousRelease,
     /// The address is that of a member of the Raft group, but leads to this node or to another member.
     #[error("its address leads to a different member; check its DNS record")]
     WrongNode,
@@ -67,12 +87,18 @@ pub enum ConnectFailure {
 
 impl ConnectFailure {
     /// Returns the standing of a peer that rejects this node as much as this node rejects it.
-    pub(super) const fn rejecting_peer(self) -> Option<Standing> {
+    pub(super) const fn rejecting_peer(&self) -> Option<Standing> {
         match self {
-            Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(standing),
+            Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(*standing),
             // It never withdraws, so this node does unless it has a quorum.
             Self::OlderRelease => Some(Standing::Fit),
-            Self::SameId
+            Self::FormerGroup
+            | Self::Recovered
+            | Self::AddressTaken(_)
+            | Self::AddressUnreachable(_)
+            | Self::RefusesThisAddress
+            | Self::PreviousRelease
+            | Self::SameId
             | Self::Yielded
             | Self::AwaitsMembers
             | Self::Unlisted
@@ -92,6 +118,7 @@ impl From<&IdentityRejection> for ConnectFailure {
             IdentityRejection::Outdated => Self::Outdated,
             IdentityRejection::DuplicateId => Self::Copy,
             IdentityRejection::Replaced { .. } => Self::Removed,
+            IdentityRejection::GivenUp { .. } => Self::FormerGroup,
         }
     }
 }
@@ -163,11 +190,11 @@ impl DialState {
 
     /// Returns whether the address must no longer count as a second name of the node once found there.
     pub(super) fn is_overturned(&self) -> bool {
-        self.failures >= MAX_FAILED_CHECKS || self.connect_failure() == Some(ConnectFailure::WrongNode)
+        self.failures >= MAX_FAILED_CHECKS || self.connect_failure() == Some(&ConnectFailure::WrongNode)
     }
 
-    pub(super) fn connect_failure(&self) -> Option<ConnectFailure> {
-        match self.error {
+    pub(super) fn connect_failure(&self) -> Option<&ConnectFailure> {
+        match &self.error {
             Some(DialError::Misconfigured(failure)) => Some(failure),
             Some(DialError::Other(_)) | None => None,
         }

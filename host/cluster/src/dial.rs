@@ -11,7 +11,7 @@ use muster_core::cluster::PORT_OFFSET;
 use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_core::persist::MIN_COMMAND_LEVEL;
-use muster_raft::{IdentityError, IdentityRejection, JoinState, PeerGuard, RaftGroupId};
+use muster_raft::{IdentityError, PeerGuard, RaftGroupId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -65,11 +65,7 @@ impl ClusterHub {
         if is_unlisted_dial && self.has_unrecorded_address() {
             return Err(ConnectFailure::UnconfirmedMove.into());
         }
-        let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
-        let session = timeout(CONNECT_TIMEOUT, self.connect(address, is_unlisted_dial))
-            .await
-            .map_err(timed_out)
-            .flatten();
+        let session = self.connect(address, |hello| PeerHello { is_unlisted_dial, ..hello }).await;
         self.record_contact(address, session.as_ref().ok().map(|session| &session.0));
         let session = session?;
         let hello = session.0.clone();
@@ -79,17 +75,14 @@ impl ClusterHub {
                 Some(_) => DialError::other("another node has this address, and the lookup does not name it"),
             });
         }
-        if self.has_replaced_this_group(&hello) {
-            self.store().on_rejected(hello.id, IdentityRejection::Outdated);
-            return Err(ConnectFailure::RefusesThisMember.into());
-        }
+        self.ensure_not_recovered(&hello).await?;
         self.ensure_same_group(&hello)?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
             return Err(ConnectFailure::SameId.into());
         }
         if !is_own_id && !self.is_connected(&hello) {
-            self.verify_session(session, self.options().id, is_unlisted_dial).await?;
+            self.verify_session(session, Some(address), is_unlisted_dial).await?;
             self.state().attempts.entry(address.to_owned()).or_default().record_connection(Instant::now());
         }
         if self.belongs_to_another_member(address, &hello) {
@@ -106,21 +99,11 @@ impl ClusterHub {
 
     /// Comes before every other check: the ids of another cluster say nothing about the members of this one.
     fn ensure_same_group(&self, hello: &PeerHello) -> Result<(), ConnectFailure> {
+        if self.is_of_former_group(hello) {
+            return Err(ConnectFailure::FormerGroup);
+        }
         let is_foreign = self.is_foreign(hello.group());
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
-    }
-
-    /// Returns whether this node is starting, and the listed node that sent `hello` has left its group for
-    /// another. Only `muster raft recover` leads there. The operator has then given this group up, and it
-    /// must not revive.
-    fn has_replaced_this_group(&self, hello: &PeerHello) -> bool {
-        let members = self.store().status().members;
-        let address = to_raft_address(&hello.address);
-        self.ensure_same_group(hello).is_err()
-            // Standalone nodes all have the same id, so a reinstalled machine can have that of a member.
-            && !hello.is_founder
-            && members.iter().any(|member| member.id == hello.id && member.address == address)
-            && *self.store().join_state().borrow() != JoinState::CaughtUp
     }
 
     /// Returns whether this node would join the group of a peer that its member list does not lead to, such
@@ -151,8 +134,22 @@ impl ClusterHub {
             && members.iter().any(|member| member.id != found.id && member.address == name)
     }
 
-    /// Connects and performs the handshake. The peer may know only one of this node's secrets.
-    async fn connect(&self, address: &str, is_unlisted_dial: bool) -> Result<Session, DialError> {
+    /// Connects and performs the handshake, with the hello that `adjust` returns.
+    pub(super) async fn connect(
+        &self,
+        address: &str,
+        adjust: impl Fn(PeerHello) -> PeerHello,
+    ) -> Result<Session, DialError> {
+        let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
+        timeout(CONNECT_TIMEOUT, self.try_each_secret(address, adjust)).await.map_err(timed_out).flatten()
+    }
+
+    /// The peer may know only one of this node's secrets.
+    async fn try_each_secret(
+        &self,
+        address: &str,
+        adjust: impl Fn(PeerHello) -> PeerHello,
+    ) -> Result<Session, DialError> {
         let (host, port) = address.rsplit_once(':').ok_or_else(|| DialError::other("address has no port"))?;
         let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(PORT_OFFSET));
         let port =
@@ -163,8 +160,7 @@ impl ClusterHub {
         for (position, key) in self.options().psk.keys_from(first) {
             let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
             stream.set_nodelay(true).map_err(DialError::other)?;
-            let mut hello = self.hello().await.map_err(DialError::Other)?;
-            hello.is_unlisted_dial = is_unlisted_dial;
+            let hello = adjust(self.hello().await.map_err(DialError::Other)?);
             match secure::initiate(stream, key, &hello).await {
                 Ok(session) => {
                     self.state().attempts.entry(address.to_owned()).or_default().key = position;
@@ -259,11 +255,11 @@ impl ClusterHub {
         let from = stream.peer_addr().ok();
         let handshake = timeout(CONNECT_TIMEOUT, self.accept_handshake(stream)).await;
         let registered = match handshake {
-            // Same id: the initiator diagnoses the cause.
-            Ok(Ok(session)) if session.0.id == self.options().id.0 => return,
+            // The initiator draws the conclusions.
+            Ok(Ok((hello, ..))) if hello.is_address_check || hello.id == self.options().id.0 => return,
             Ok(Ok(session)) => {
                 let hello = session.0.clone();
-                match self.verify_session(session, NodeId(hello.id), false).await {
+                match self.verify_session(session, None, false).await {
                     // A connected member closes the connection once it has seen where the address leads.
                     Err(_) if self.is_connected(&hello) => return,
                     registered => registered.map_err(|error| error.to_string()),
@@ -285,6 +281,9 @@ impl ClusterHub {
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let result = secure::respond(stream, &self.options().psk, &self.hello().await?).await;
         let session = result.map_err(|error| error.to_string())?;
+        if session.0.is_address_check {
+            return Ok(session);
+        }
         self.ensure_same_group(&session.0).map_err(|error| error.to_string())?;
         if self.would_join_unlisted_group(&session.0) {
             let address = &session.0.address;
@@ -302,20 +301,29 @@ impl ClusterHub {
         Ok(session)
     }
 
-    /// Verifies the peer's release and identity claim after the handshake, then registers the connection.
+    /// Verifies the peer's release, address and identity claim after the handshake, then registers the
+    /// connection. `dialled` is the address that this node has dialled, if it is the initiator.
     ///
     /// Each side reports the outcome in its first encrypted message, which only the real peer can have
     /// produced.
     async fn verify_session(
         self: &Arc<Self>,
         session: Session,
-        initiator: NodeId,
+        dialled: Option<&str>,
         is_unlisted_dial: bool,
     ) -> Result<(), DialError> {
         let (hello, mut reader, mut writer) = session;
         let claim = hello.claim.as_ref().filter(|claim| claim.level >= Some(MIN_COMMAND_LEVEL));
         let claim = claim.ok_or(ConnectFailure::OlderRelease)?;
+        if claim.level < Some(self.store().required_level()) {
+            return Err(ConnectFailure::PreviousRelease.into());
+        }
         self.ensure_sole_voter_serves(&hello).await?;
+        if let Err(failure) = self.verify_address(&hello, dialled).await {
+            // The peer only misses the reason if this fails.
+            let _ = write_outcome(&mut writer, &MemberFrame::WrongAddress).await;
+            return Err(failure.into());
+        }
         // Verifying a claim records it, so the peer must first have accepted this node's address.
         let early_message = if is_unlisted_dial { Some(read_outcome(&mut reader).await?) } else { None };
         let (first_frame, verified) = match self.store().verify_peer(claim).await {
@@ -326,22 +334,29 @@ impl ClusterHub {
             }
             Err(error) => return Err(DialError::other(error)),
         };
-        let first_frame = serde_json::to_vec(&first_frame).map_err(DialError::other)?;
-        writer.write(&first_frame).await.map_err(DialError::other)?;
+        write_outcome(&mut writer, &first_frame).await?;
         let peer_guard = verified?;
         let message = match early_message {
             Some(message) => message,
             None => read_outcome(&mut reader).await?,
         };
-        if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
-            self.store().on_rejected(hello.id, rejection);
-            // Only a new connection can clear the refusal, and none is opened while one exists.
-            if let Some(link) = self.links().get(NodeId(hello.id)) {
-                self.links().remove(&link);
+        match serde_json::from_slice(&message) {
+            Ok(MemberFrame::Refused(rejection)) => {
+                self.store().on_rejected(hello.id, rejection);
+                // Only a new connection can clear the refusal, and none is opened while one exists.
+                if let Some(link) = self.links().get(NodeId(hello.id)) {
+                    self.links().remove(&link);
+                }
+                return Err(ConnectFailure::RefusesThisMember.into());
             }
-            return Err(ConnectFailure::RefusesThisMember.into());
+            Ok(MemberFrame::WrongAddress) => return Err(ConnectFailure::RefusesThisAddress.into()),
+            _ => {}
+        }
+        if self.store().given_up_by() == Some(hello.id) {
+            self.store().resume_group().await.map_err(DialError::other)?;
         }
         self.store().on_accepted(hello.id);
+        let initiator = if dialled.is_some() { self.options().id } else { NodeId(hello.id) };
         self.register_link(&hello, initiator, peer_guard, reader, writer);
         Ok(())
     }
@@ -376,6 +391,12 @@ impl ClusterHub {
             let _ = hub.replication().on_connected(link.id).await;
         });
     }
+}
+
+/// Sends the message in which this node accepts or refuses the peer.
+async fn write_outcome(writer: &mut SessionWriter, outcome: &MemberFrame) -> Result<(), DialError> {
+    let message = serde_json::to_vec(outcome).map_err(DialError::other)?;
+    writer.write(&message).await.map_err(DialError::other)
 }
 
 /// Reads the message in which the peer accepts or refuses this node's identity claim.

@@ -17,6 +17,8 @@ pub(super) enum MemberFrame {
     KeepAlive,
     /// The sender rejects the receiver's identity claim and closes the connection.
     Refused(IdentityRejection),
+    /// The sender does not reach the receiver at its advertised address, and closes the connection.
+    WrongAddress,
     /// Replication of ephemeral data.
     Distro(Box<DistroMessage>),
     /// A request.

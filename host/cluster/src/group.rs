@@ -6,6 +6,8 @@
 //! that member; a voter that moves there does not. Otherwise only an operator removes members: an absent
 //! member may return, and a group that shrinks automatically can split in two. A removed member that still
 //! runs is disconnected, and refused when it reconnects.
+//!
+//! The address of a connected node that is not a voter has been [verified](super::addresses).
 
 use super::frame::StatusReport;
 use super::hub::ClusterHub;
@@ -19,6 +21,8 @@ use tokio::time::sleep;
 
 /// Interval between membership checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between the checks of a node whose address keeps it from founding a group.
+const FOUNDER_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The key of [`raft_info`] in `extendInfo`.
 const RAFT_INFO: &str = "raftMetaData";
 /// Nacos's Raft group names, shown in its console. Muster has one log for all of them. Source: Nacos naming
@@ -133,7 +137,8 @@ impl MembershipSnapshot<'_> {
                 self.status.members.iter().filter(|item| item.address == address && item.id != peer.id.0);
             let voter = known.filter(|member| member.voter);
             // A previous member that is still connected has moved and will report its new address soon.
-            let address_is_free = previous.clone().all(|previous| !self.linked.contains(&previous.id));
+            let is_running = |id| id == self.own_id.0 || self.linked.contains(&id);
+            let address_is_free = previous.clone().all(|previous| !is_running(previous.id));
             // A voter only completes a replacement that was interrupted.
             if address_is_free
                 && voter.is_none_or(|voter| voter.address == address && previous.next().is_some())
@@ -186,6 +191,7 @@ impl ClusterHub {
     /// Bootstraps the group and admits members until shutdown.
     pub(super) async fn maintain_group(self: &Arc<Self>) {
         let mut disconnected = BTreeSet::new();
+        let mut may_found = false;
         loop {
             let status = self.store().status();
             self.options().members.set_info(RAFT_INFO, raft_info(&status));
@@ -199,6 +205,11 @@ impl ClusterHub {
                 MembershipAction::Admit(..) if may_be_outsider || self.awaits_members().await => {}
                 // The store records a sole voter's address at the start, and fails beside another change.
                 MembershipAction::Move(_) if defect == Some(Defect::Starting) && self.is_sole_voter() => {}
+                MembershipAction::Bootstrap(_) if !may_found => {
+                    may_found = self.check_founder().await;
+                    // The members may have changed meanwhile.
+                    continue;
+                }
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
                     Err(error) => tracing::error!(%error, "failed to bootstrap raft group"),
@@ -237,6 +248,19 @@ impl ClusterHub {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns whether this node may found a group. If not, it says why and pauses.
+    async fn check_founder(&self) -> bool {
+        let may_found = !self.has_foreign_address().await;
+        if !may_found {
+            tracing::error!(
+                address = self.options().address,
+                "node.address does not lead to this node, so it founds no raft group; correct it and restart"
+            );
+            sleep(FOUNDER_RETRY_INTERVAL).await;
+        }
+        may_found
     }
 
     /// Keeps removed members from being admitted over a connection that predates their removal.
@@ -460,6 +484,10 @@ mod tests {
             ..membership_snapshot(ours, fresh(), &leader_status)
         };
         assert_eq!(still_connected.next_action(), MembershipAction::Nothing);
+        let mut at_the_leader = fresh();
+        at_the_leader[0].as_mut().unwrap().report.address = "10.0.0.1:8848".into();
+        let action = membership_snapshot(ours, at_the_leader, &leader_status).next_action();
+        assert_eq!(action, MembershipAction::Nothing);
         // An interrupted replacement: both nodes are in the group.
         let mut both = status(RaftRole::Leader, &[1, 2, 3, 9]);
         both.members[3].address = "10.0.0.3:7848".into();

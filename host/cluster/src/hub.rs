@@ -272,6 +272,9 @@ impl ClusterHub {
             sole_voter,
             awaits_members,
             is_unlisted_dial: false,
+            is_address_check: false,
+            former_groups: self.store().former_groups().to_vec(),
+            is_given_up: self.store().given_up_by().is_some(),
         })
     }
 
@@ -354,7 +357,7 @@ impl ClusterHub {
 
     fn publish_connect_failures(&self, state: &HubState) {
         let failures = state.attempts.iter().filter_map(|(address, attempt)| {
-            let failure = attempt.connect_failure().filter(|_| self.link_of(attempt).is_none())?;
+            let failure = attempt.connect_failure().filter(|_| self.link_of(attempt).is_none())?.clone();
             // Another cluster may have got a lost member's address. That must not make this node withdraw.
             let is_stranger = failure.rejecting_peer().is_some() && !self.options.members.is_listed(address);
             (!is_stranger).then(|| (address.clone(), failure))

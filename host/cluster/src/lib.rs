@@ -5,6 +5,7 @@
 //! provides mutual authentication, encryption, replay protection and forward secrecy. Members use a dedicated
 //! port; no other port accepts member traffic.
 
+mod addresses;
 mod attempts;
 mod dial;
 mod frame;
@@ -17,6 +18,7 @@ pub mod member;
 mod membership;
 mod moves;
 mod peers;
+mod recovery;
 mod replication;
 mod request_handlers;
 mod roster;

@@ -99,7 +99,8 @@ async fn read_loop(
         hub.links().record_received(message.len());
         let frame = MemberFrame::decode(&message).map_err(io::Error::other)?;
         match frame {
-            MemberFrame::KeepAlive => {}
+            // The latter is only sent as the first message, which is read before this loop.
+            MemberFrame::KeepAlive | MemberFrame::WrongAddress => {}
             MemberFrame::Refused(rejection) => {
                 hub.store().on_rejected(link.id.0, rejection);
                 return Err(io::Error::other("the peer rejected this node's identity claim"));

@@ -211,7 +211,7 @@ impl MemberLinks {
 
     /// Returns why the member listed at `address` is not connected, if an operator must fix the cause.
     pub fn connect_failure(&self, address: &str) -> Option<ConnectFailure> {
-        self.0.connect_failures.lock().get(address).copied()
+        self.0.connect_failures.lock().get(address).cloned()
     }
 
     /// Returns the standing of each listed member that has another secret or another Raft group.

@@ -115,6 +115,16 @@ pub(super) struct PeerHello {
     /// Whether it dials an address that its lookup does not name. Releases before 0.7.0 omit it.
     #[serde(default)]
     pub(super) is_unlisted_dial: bool,
+    /// Whether it only checks which node has the address, and closes the connection after the handshake.
+    /// Releases before 0.8.0 omit this field and the next two.
+    #[serde(default)]
+    pub(super) is_address_check: bool,
+    /// The groups that recoveries on it have given up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) former_groups: Vec<RaftGroupId>,
+    /// Whether it knows that a recovery has given up its group.
+    #[serde(default)]
+    pub(super) is_given_up: bool,
 }
 
 impl PeerHello {

@@ -150,6 +150,7 @@ impl ClusterHub {
     pub(super) fn record_contact(&self, address: &str, hello: Option<&PeerHello>) {
         let contact = match hello.filter(|hello| hello.incarnation != self.incarnation()) {
             Some(hello) if hello.group().is_none() => Contact::Groupless,
+            Some(hello) if self.is_of_former_group(hello) => Contact::Unknown,
             Some(hello) if self.is_foreign(hello.group()) || hello.id == self.options().id.0 => {
                 hello.sole_voter.clone().map_or(Contact::Member(hello.standing), Contact::SoleVoter)
             }

@@ -95,8 +95,8 @@ async fn a_member_older_than_the_previous_release_is_refused_on_both_sides() {
     let claim = |level: Option<u32>| json!({"node": 2, "life": 7, "former": [], "level": level});
     let refused = ([false; 2], Some(ConnectFailure::OlderRelease));
     for (claim, expected) in [
-        (Value::Null, refused),
-        (claim(None), refused),
+        (Value::Null, refused.clone()),
+        (claim(None), refused.clone()),
         (claim(Some(MIN_COMMAND_LEVEL - 1)), refused),
         (claim(Some(MIN_COMMAND_LEVEL)), ([true; 2], None)),
     ] {

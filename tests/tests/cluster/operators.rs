@@ -106,9 +106,6 @@ fn cluster_recovers_from_permanent_quorum_loss() {
         ensure(leaders == [false; 2], || format!("{leaders:?}"))
     });
     [0, 1].into_iter().for_each(|former| assert_withdrawn(cluster.node(former)));
-    let (_, advice) =
-        muster(&["status", "--server", &format!("http://127.0.0.1:{}", cluster.node(0).port())]);
-    assert!(advice.contains("it refuses this member"), "{advice}");
     register(cluster.node(3), &service, 5);
     assert_eq!(status(cluster.node(0))["group"], before["group"]);
     assert_eq!(status(cluster.node(2))["members"].as_array().map(Vec::len), Some(2));

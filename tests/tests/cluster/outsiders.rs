@@ -19,7 +19,7 @@ const READINESS: &str = "/nacos/actuator/health/readiness";
 pub(crate) fn wait_for_output(node: &Node, line: &str, code: i32, texts: &[&str]) -> String {
     eventually(DEADLINE, || {
         let mut command = Command::new(binary());
-        command.args(line.split(' ')).args(["--server", &format!("http://127.0.0.1:{}", node.port())]);
+        command.args(line.split(' ')).args(["--server", &format!("http://{}", node.addr)]);
         let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
         let is_expected = status.code() == Some(code) && texts.iter().all(|text| output.contains(text));
         ensure(is_expected, || format!("{line}: {status} {output}")).map(|()| output)

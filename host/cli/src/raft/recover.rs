@@ -21,7 +21,8 @@ the highest term and, among those, the highest index (compare with `muster raft 
   lost     acknowledged writes that this node had not received
   kept     writes that this node had received, even unacknowledged ones
   after    start this node, then start all others with empty data directories so that they join
-           and replicate all data. A former member that returns with its old data is rejected
+           and replicate all data. A former member with its old data stops serving when it reaches
+           this node, even if the former members have a quorum and newer data
 
 The data file is copied first. To proceed, repeat the command with --yes.";
 

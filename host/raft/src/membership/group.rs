@@ -2,6 +2,7 @@
 
 use crate::schema::tables::meta;
 use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
+use parking_lot::Mutex;
 use redb::Durability;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -47,28 +48,52 @@ pub(crate) struct GroupState {
     bootstrapped: AtomicBool,
     /// Whether the group is the result of a recovery on this node.
     was_recovered: bool,
+    /// See [`meta::FORMER_GROUPS`].
+    former_groups: Vec<RaftGroupId>,
+    /// See [`meta::GIVEN_UP_BY`].
+    given_up_by: Mutex<Option<u64>>,
     /// Held while this node bootstraps the group, which starts an election just before it sets the id.
     pub(crate) bootstrapping: tokio::sync::Mutex<()>,
 }
 
 impl GroupState {
     pub(crate) async fn read(db: Arc<Db>) -> Result<Arc<Self>, DbError> {
-        let stored = blocking(&db, |db| {
+        let read = |db: &Arc<Db>| {
             db.read(|txn| {
                 let is_set = |key| get_meta::<bool>(txn, key).map(Option::unwrap_or_default);
                 let group = get_meta::<RaftGroupId>(txn, meta::GROUP)?;
-                Ok((group, is_set(meta::BOOTSTRAPPED)?, is_set(meta::RECOVERED)?))
+                Ok(Arc::new(Self {
+                    db: db.clone(),
+                    number: AtomicU64::new(group.map_or(0, |group| group.0.get())),
+                    bootstrapped: is_set(meta::BOOTSTRAPPED)?.into(),
+                    was_recovered: is_set(meta::RECOVERED)?,
+                    former_groups: get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default(),
+                    given_up_by: Mutex::new(get_meta::<Option<u64>>(txn, meta::GIVEN_UP_BY)?.flatten()),
+                    bootstrapping: tokio::sync::Mutex::default(),
+                }))
             })
-        });
-        let (group, bootstrapped, was_recovered) = stored.await?;
-        let number = AtomicU64::new(group.map_or(0, |group| group.0.get()));
-        Ok(Arc::new(Self {
-            db,
-            number,
-            bootstrapped: bootstrapped.into(),
-            was_recovered,
-            bootstrapping: tokio::sync::Mutex::default(),
-        }))
+        };
+        blocking(&db, read).await
+    }
+
+    pub(crate) fn former_groups(&self) -> &[RaftGroupId] {
+        &self.former_groups
+    }
+
+    pub(crate) fn given_up_by(&self) -> Option<u64> {
+        *self.given_up_by.lock()
+    }
+
+    /// Stores the member whose recovery has given up the group, or with `None` that the group is in use.
+    pub(crate) async fn set_given_up_by(&self, member: Option<u64>) -> Result<(), DbError> {
+        if self.given_up_by() != member {
+            let write = move |db: &Arc<Db>| {
+                db.write(Durability::Immediate, |txn| put_meta(txn, meta::GIVEN_UP_BY, &member))
+            };
+            blocking(&self.db, write).await?;
+            *self.given_up_by.lock() = member;
+        }
+        Ok(())
     }
 
     /// Call before bootstrapping, so that the flag survives a crash in between.

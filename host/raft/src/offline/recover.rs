@@ -7,7 +7,7 @@ use crate::membership::group::RaftGroupId;
 use crate::schema::records::{AppliedRecord, Member, MembershipRecord, StoredMembershipRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::state::recovery::{applied_index, apply_until};
-use crate::storage::db::{Db, DbError, get_applied, put_meta};
+use crate::storage::db::{Db, DbError, get_applied, get_meta, put_meta};
 use crate::storage::log_store::log_state;
 use crate::storage::snapshot;
 use redb::{Durability, WriteTransaction};
@@ -83,7 +83,8 @@ impl From<DbError> for RecoverError {
 /// Turns a stopped node into a single-node group after permanent quorum loss.
 ///
 /// The whole log is applied, including entries not known to be committed. The group gets a new id, so that
-/// returning old members are rejected. Acknowledged writes that this node had not received are lost.
+/// returning old members are rejected, and the old id is recorded, so that they withdraw.
+/// Acknowledged writes that this node had not received are lost.
 ///
 /// # Errors
 /// Returns [`RecoverError`] if the file is unusable or needs no recovery.
@@ -126,10 +127,17 @@ fn reset_group(db: &Db, group: RaftGroupId, membership: MembershipRecord) -> Res
     let Some(last) = db.read(get_applied)?.last else { return Ok(None) };
     let covers =
         AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };
+    let former_groups = db.read(|txn| {
+        let mut groups: Vec<RaftGroupId> = get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default();
+        groups.extend(get_meta::<RaftGroupId>(txn, meta::GROUP)?);
+        Ok(groups)
+    })?;
     // One transaction: a crash leaves the old group or the new one.
     db.write(Durability::Immediate, |txn: &WriteTransaction| {
         put_meta(txn, meta::GROUP, &group)?;
         put_meta(txn, meta::RECOVERED, &true)?;
+        put_meta(txn, meta::FORMER_GROUPS, &former_groups)?;
+        put_meta(txn, meta::GIVEN_UP_BY, &None::<u64>)?;
         put_meta(txn, meta::APPLIED, &covers)?;
         put_meta(txn, meta::COMMITTED, &last)?;
         put_meta(txn, meta::PURGED, &last)?;

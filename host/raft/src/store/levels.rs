@@ -5,6 +5,11 @@ use crate::store::Store;
 use muster_core::persist::{MAX_COMMAND_LEVEL, MIN_COMMAND_LEVEL, PREVIOUS_RELEASE};
 
 impl Store {
+    /// Returns the command level that a member needs to apply this node's data.
+    pub fn required_level(&self) -> u32 {
+        self.0.context.node_state.applied_level()
+    }
+
     /// Checks that no voter can receive a command of `level` without supporting it.
     ///
     /// # Errors

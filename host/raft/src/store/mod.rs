@@ -9,6 +9,7 @@ mod commit_sync;
 mod corruption;
 pub(crate) mod deletions;
 mod execute;
+mod former_groups;
 mod history_scan;
 mod leader_term;
 mod levels;
@@ -163,6 +164,7 @@ impl Store {
                 let _ = store.shutdown().await;
                 return Err(error);
             }
+            store.restore_given_up();
             store.update_join_state().await;
             #[allow(
                 clippy::disallowed_methods,

@@ -241,7 +241,7 @@ fn not_current_reason(join_state: &JoinState) -> Option<String> {
         JoinState::CaughtUp => None,
         JoinState::NoGroup => Some(
             "this node belongs to no group yet: the Raft group is bootstrapped once all listed \
-             members reach each other (see `muster raft status`, and cluster.secret on each)"
+             members reach each other (see `muster status`, and cluster.secret and node.address on each)"
                 .into(),
         ),
         JoinState::Joining => Some(NOT_CAUGHT_UP.into()),

@@ -111,16 +111,17 @@ impl Surveyor {
             version: member.extend_info.get("version").and_then(Value::as_str).map(str::to_owned),
             older: failure == Some(ConnectFailure::OlderRelease),
             error: failure
+                .as_ref()
                 .map(|failure| failure.to_string())
                 .or_else(|| Some(missing.as_ref()?.reason.clone())),
-            advice: failure.map(|failure| connection_advice(failure).to_owned()),
+            advice: failure.map(|failure| connection_advice(&failure).to_owned()),
             status,
         };
         (report, missing)
     }
 }
 
-const fn connection_advice(failure: ConnectFailure) -> &'static str {
+const fn connection_advice(failure: &ConnectFailure) -> &'static str {
     match failure {
         ConnectFailure::SecretMismatch(_) => {
             "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
@@ -130,6 +131,21 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
              groups may have the newest data: keep all data directories, and choose which group serves as \
              in \"A member of another cluster\" in the manual"
         }
+        ConnectFailure::FormerGroup => {
+            "stop it, move its data directory to a safe place, and start it again; see \"Recover from the \
+             loss of a quorum\" in the manual"
+        }
+        ConnectFailure::Recovered => {
+            "that member has the data that counts. Stop each of the others, move its data directory to a \
+             safe place, and start it again"
+        }
+        ConnectFailure::AddressTaken(_) | ConnectFailure::AddressUnreachable(_) => {
+            "it is not admitted; set its node.address to an address that leads to it, and restart it"
+        }
+        ConnectFailure::RefusesThisAddress => {
+            "set node.address on this node to an address that leads to it, and restart it"
+        }
+        ConnectFailure::PreviousRelease => "upgrade it; to downgrade the cluster, restore a backup",
         ConnectFailure::SameId | ConnectFailure::Yielded => {
             "the node that refuses clients may have the newest data: keep its data directory, and choose \
              which node serves as in \"A member of another cluster\" in the manual"

@@ -52,7 +52,7 @@ impl Contender {
 /// The node that the latest handshake found at a listed address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Contact {
-    /// None, or another member of this node's group.
+    /// None, another member of this node's group, or one of a group that a recovery has given up.
     #[default]
     Unknown,
     /// A node with an empty data directory, which can join any group.

@@ -69,6 +69,17 @@ pub enum IdentityRejection {
         /// The member that replaced it.
         by: Option<u64>,
     },
+    /// A member has left the group by a recovery. A node concludes this by itself; it is never sent.
+    #[error(
+        "its Raft group was given up by `muster raft recover` on member {by}. Its data directory is \
+         unchanged, and may have writes that the recovered member lacks. To join that member, stop this \
+         node, move its data directory to a safe place, and start it again; see \"Recover from the loss of \
+         a quorum\" in the manual"
+    )]
+    GivenUp {
+        /// The recovered member.
+        by: u64,
+    },
 }
 
 fn successor(by: Option<u64>) -> String {

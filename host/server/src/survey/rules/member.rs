@@ -68,7 +68,10 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
         );
     }
     if let Some(advice) = &member.advice {
-        let is_foreign = matches!(member.failure, Some(ConnectFailure::ForeignGroup(_)));
+        let is_foreign = matches!(
+            member.failure,
+            Some(ConnectFailure::ForeignGroup(_) | ConnectFailure::FormerGroup | ConnectFailure::Recovered)
+        );
         let code = if is_foreign { Code::GroupsDiffer } else { Code::MemberDown };
         return Problem::of_member(code, name, format!("{name} is not connected: {reason}"), advice)
             .with_since(member.last_report())
