@@ -187,7 +187,7 @@ EXTENDED = [
     ),
     Suite(
         "accidents",
-        "the accident drill with seven seeds: kills, power cuts, a full disk, a freeze, a faulty lookup",
+        "the accident drill with nine seeds: kills, power cuts, a full disk, a freeze, a faulty lookup, a recovery",
         cores=OWN_CORES,
         tools=ACCIDENT_TOOLS,
         tests=("production::accidents::*",),

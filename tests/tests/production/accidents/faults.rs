@@ -3,6 +3,7 @@
 use super::Random;
 use super::applications::{Applications, HEARTBEATING};
 use super::lookup::{DEFECTS, Defect, LOOKUPS, Lookup, restart_slowly};
+use super::operator::{add_with_copied_address, recover_and_thaw, remove_new_machine};
 use super::oracle::Standing;
 use super::power_cut::{LastWrite, cut_power};
 use super::site::{CONFIGS, Site, get, others, send};
@@ -63,6 +64,10 @@ pub(super) enum Fault {
     PowerCut(usize, LastWrite),
     /// All disks are slow, and this member, the leader, is killed.
     SlowDisks(usize),
+    /// This member is recovered while the others are frozen, and they return with their quorum.
+    ReturningGroup(usize),
+    /// A new machine starts with this member's `node.address`, and the member restarts.
+    CopiedAddress(usize),
 
     ProxyRestarts,
     /// LDAP is down, while a script keeps using a password of it through the proxy.
@@ -131,6 +136,12 @@ impl Fault {
         }
     }
 
+    /// Returns the outcome of an operator's action. Seeds 0 and 1 hit the leader, and the next four a follower.
+    pub(super) fn generate_for_operator(seed: u64, leader: usize) -> Vec<Self> {
+        let member = (leader + usize::try_from(seed / 2).expect("a small seed")) % 3;
+        vec![if seed.is_multiple_of(2) { Self::ReturningGroup(member) } else { Self::CopiedAddress(member) }]
+    }
+
     /// Returns whether the fault or its repair may cost `member` its readiness.
     pub(super) fn affects(self, member: usize) -> bool {
         match self {
@@ -147,11 +158,12 @@ impl Fault {
             | Self::SlowDisks(hit)
             | Self::FullDisk(hit)
             | Self::IsolatedRestart(hit)
+            | Self::CopiedAddress(hit)
             | Self::Frozen(hit) => hit == member,
             Self::BrokenLink(one, other)
             | Self::OneWayLink(one, other)
             | Self::SwappedAddresses(one, other) => [one, other].contains(&member),
-            Self::RollingRestart(_) | Self::PowerCut(..) => true,
+            Self::RollingRestart(_) | Self::PowerCut(..) | Self::ReturningGroup(_) => true,
             Self::Firewalled(_)
             | Self::ProxyRestarts
             | Self::DeadDirectory
@@ -171,8 +183,14 @@ impl Fault {
             | Self::RolledBack(member)
             | Self::Removed(member)
             | Self::EmptyDisk(member) => vec![(member, Standing::Unfit)],
-            // The oracle excuses an isolated member, but a lookup must isolate none.
-            Self::Lookup(..) => (0..MEMBERS.len()).map(|member| (member, Standing::Fit)).collect(),
+            Self::ReturningGroup(survivor) => {
+                let [first, second] = others(survivor).map(|member| (member, Standing::Unfit));
+                vec![(survivor, Standing::Fit), first, second]
+            }
+            // The oracle excuses an isolated member, but these must isolate none.
+            Self::Lookup(..) | Self::CopiedAddress(_) => {
+                (0..MEMBERS.len()).map(|member| (member, Standing::Fit)).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -256,6 +274,8 @@ impl Fault {
                 site.machines.iter().for_each(|machine| machine.delay_syncs(Duration::from_secs(1)));
                 deployment.kill(MEMBERS[leader]);
             }
+            Self::ReturningGroup(survivor) => recover_and_thaw(site, applications, survivor),
+            Self::CopiedAddress(victim) => add_with_copied_address(site, victim),
             Self::ProxyRestarts => {}
             Self::DeadDirectory => deployment.kill("ldap"),
             Self::ForeignMember => start_spare(site),
@@ -308,6 +328,10 @@ impl Fault {
             Self::RolledBack(member) | Self::Removed(member) => {
                 site.restart(member, || site.wipe_data(member))
             }
+            Self::ReturningGroup(survivor) => others(survivor)
+                .into_iter()
+                .for_each(|member| site.restart(member, || site.wipe_data(member))),
+            Self::CopiedAddress(_) => remove_new_machine(site),
             Self::Killed(member) => site.start_member(member),
             Self::FullDisk(member) => limit_file_size(deployment.id(MEMBERS[member]), None),
             Self::BrokenLink(one, other) | Self::OneWayLink(one, other) => {
@@ -377,24 +401,17 @@ fn rotate_key_without(site: &Site, applications: &Applications<'_>, absent: usiz
 fn start_spare(site: &Site) {
     let (deployment, address) = (&site.deployment, site.deployment.address_of(SPARE));
     let spare = deployment.path(SPARE);
-    std::fs::create_dir_all(spare.join("plugins")).expect("a directory");
-    for entry in std::fs::read_dir(site.file(0, "")).expect("the member's files").flatten() {
-        if entry.path().is_file() {
-            std::fs::copy(entry.path(), spare.join(entry.file_name())).expect("the file is copied");
-        }
-    }
-    let edit = |name: &str, change: &dyn Fn(String) -> String| {
-        let text = std::fs::read_to_string(spare.join(name)).expect("the copy");
-        std::fs::write(spare.join(name), change(text)).expect("the copy is written");
-    };
     // The certificate does not name the spare, so its clients use plaintext.
-    edit("muster.toml", &|text| {
+    site.copy_files(0, SPARE, |text| {
         let text = text.replace(&site.members[0].addr.to_string(), &format!("{address}:{PORT}"));
         text.replace("plaintext = false", "plaintext = true")
     });
     // It starts alone, so that it has a client when it meets the cluster.
     let members = std::fs::read_to_string(spare.join("cluster.conf")).expect("the copy");
-    edit("cluster.conf", &|_| format!("{address}:{PORT}\n"));
+    let list = |others: &str| {
+        std::fs::write(spare.join("cluster.conf"), format!("{others}{address}:{PORT}\n")).expect("written");
+    };
+    list("");
     site.cli(0, &["backup", "--out", &format!("{SPARE}/backup")]).expect("a backup");
     let mut restore = Command::new(binary());
     run(restore.args(["restore", "backup", "--data-dir", "data"]).current_dir(&spare), START_DEADLINE);
@@ -407,7 +424,7 @@ fn start_spare(site: &Site) {
     };
     await_reply(200, "ok");
     // A restored node yields to a listed member that has a quorum.
-    edit("cluster.conf", &|own| format!("{members}{own}"));
+    list(&members);
     await_reply(503, "has yielded to");
 }
 

@@ -9,6 +9,7 @@ mod applications;
 mod faults;
 mod lookup;
 mod machine;
+mod operator;
 mod oracle;
 mod power_cut;
 mod progress;
@@ -100,7 +101,7 @@ impl Drill<'_> {
             WRITE_INTERVAL,
             |member| writes.write(member),
             || match seed {
-                Seed::Member(_) | Seed::Lookup(_) => self.suffer(&faults),
+                Seed::Member(_) | Seed::Lookup(_) | Seed::Operator(_) => self.suffer(&faults),
                 Seed::Healthy => self.stay_healthy(),
             },
         );

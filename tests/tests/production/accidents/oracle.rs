@@ -40,7 +40,7 @@ const SHOWN_VIOLATIONS: usize = 12;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     Fit,
-    /// It is ready, and lists both other members as not up.
+    /// It is ready, and lists both other members as not up, although it needs them for a quorum.
     Isolated,
     /// It says that it is not ready.
     Unfit,
@@ -159,7 +159,9 @@ impl<'a> Oracle<'a> {
             .unwrap_or_default();
         let is_up = |node: &&serde_json::Value| node["state"] == "UP";
         let is_alone = list["data"].as_array().is_some_and(|nodes| nodes.iter().filter(is_up).count() < 2);
-        if is_alone { Standing::Isolated } else { Standing::Fit }
+        let groups = &list["data"][0]["extendInfo"]["raftMetaData"]["metaDataMap"];
+        let voters = groups["naming_persistent_service_v2"]["raftGroupMember"].as_array().map(Vec::len);
+        if is_alone && voters != Some(1) { Standing::Isolated } else { Standing::Fit }
     }
 
     /// Samples the proxy. It may be down, but must not fail a read or a login that a member could serve.

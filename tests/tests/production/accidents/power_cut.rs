@@ -44,8 +44,8 @@ pub(super) fn cut_power(site: &Site, applications: &Applications<'_>, first: usi
     others(first).into_iter().for_each(|member| site.start_member(member));
 }
 
-fn last_log_index(site: &Site, member: usize) -> Result<String, String> {
+pub(super) fn last_log_index(site: &Site, member: usize) -> Result<u64, String> {
     let metrics = call(&site.administrator, &site.members[member], "GET", "/metrics")?;
     let index = metrics.lines().find_map(|line| line.strip_prefix("muster_raft_last_log_index "));
-    Ok(index.expect("the metric").to_owned())
+    Ok(index.and_then(|index| index.parse().ok()).expect("the metric"))
 }

@@ -5,9 +5,10 @@ use super::lookup::{DEFECTS, LOOKUPS};
 use std::collections::{HashSet, VecDeque};
 use std::fmt;
 
-/// A rolling restart, a kill, a full disk, a freeze, two power cuts, and a restart of a member that the
-/// address server omits. CI runs these, and the suite `all-accidents` runs `all`.
-pub(super) const DEFAULT_SEEDS: &str = "6,8,10,79,17,40,lookup-0";
+/// A rolling restart, a kill, a full disk, a freeze, two power cuts, a restart of a member that the
+/// address server omits, a returning group and a copied address.
+/// CI runs these, and the suite `all-accidents` runs `all`.
+pub(super) const DEFAULT_SEEDS: &str = "6,8,10,79,17,40,lookup-0,operator-0..2";
 /// The number of lookup seeds in `all`: each defect with two lookups and two kinds of restart.
 const LOOKUP_SEEDS: usize = 2 * DEFECTS.len();
 
@@ -17,13 +18,14 @@ pub(super) enum Seed {
     Healthy,
     Member(u64),
     Lookup(u64),
+    Operator(u64),
 }
 
 impl Seed {
     pub(super) fn number(self) -> u64 {
         match self {
             Self::Healthy => 0,
-            Self::Member(number) | Self::Lookup(number) => number,
+            Self::Member(number) | Self::Lookup(number) | Self::Operator(number) => number,
         }
     }
 
@@ -32,6 +34,7 @@ impl Seed {
             Self::Healthy => Vec::new(),
             Self::Member(number) => Fault::generate(number, leader),
             Self::Lookup(number) => Fault::generate_for_lookup(number, leader),
+            Self::Operator(number) => Fault::generate_for_operator(number, leader),
         }
     }
 }
@@ -42,23 +45,27 @@ impl fmt::Display for Seed {
             Self::Healthy => write!(formatter, "healthy"),
             Self::Member(number) => write!(formatter, "{number}"),
             Self::Lookup(number) => write!(formatter, "lookup-{number}"),
+            Self::Operator(number) => write!(formatter, "operator-{number}"),
         }
     }
 }
 
-/// Parses a list of numbers and ranges such as `0..50`, each with or without `lookup-`, and of `healthy` and
-/// `all`: `healthy` and seeds for each kind of fault.
+/// Parses a list of numbers and ranges such as `0..50`, each with `lookup-`, `operator-` or no prefix, and of
+/// `healthy` and `all`: `healthy` and seeds for each kind of fault.
 pub(super) fn parse_seeds(list: &str) -> VecDeque<Seed> {
     let number = |text: &str| text.parse::<u64>().expect("a number in SEEDS");
     let numbers = |text: &str| match text.split_once("..") {
         Some((first, end)) => number(first)..number(end),
         None => number(text)..number(text) + 1,
     };
-    let parse = |item: &str| match item.strip_prefix("lookup-") {
-        Some(rest) => numbers(rest).map(Seed::Lookup).collect(),
-        None if item == "all" => parse_seeds(&format!("healthy,0..{MEMBER_KINDS},lookup-0..{LOOKUP_SEEDS}")),
+    let parse = |item: &str| match item.split_once('-') {
+        Some(("lookup", rest)) => numbers(rest).map(Seed::Lookup).collect(),
+        Some(("operator", rest)) => numbers(rest).map(Seed::Operator).collect(),
+        None if item == "all" => {
+            parse_seeds(&format!("healthy,0..{MEMBER_KINDS},lookup-0..{LOOKUP_SEEDS},operator-0..4"))
+        }
         None if item == "healthy" => VecDeque::from([Seed::Healthy]),
-        None => numbers(item).map(Seed::Member).collect(),
+        _ => numbers(item).map(Seed::Member).collect(),
     };
     list.split(',').flat_map(parse).collect()
 }
@@ -70,7 +77,7 @@ fn seeds_cover_different_kinds_of_member_faults() {
         faults.map(|fault| std::mem::discriminant(&fault)).collect()
     };
     assert!(kinds(DEFAULT_SEEDS).len() >= 4);
-    assert_eq!(kinds("all"), kinds("0..1000,lookup-0..1000"));
+    assert_eq!(kinds("all"), kinds("0..1000,lookup-0..1000,operator-0..1000"));
 }
 
 #[test]

@@ -65,6 +65,19 @@ impl Site {
         self.deployment.path(MEMBERS[member]).join(name)
     }
 
+    /// Gives the machine `part` a copy of a member's files, without its data, and edits the settings.
+    pub(super) fn copy_files(&self, member: usize, part: &str, edit: impl FnOnce(String) -> String) {
+        let target = self.deployment.path(part);
+        std::fs::create_dir_all(target.join("plugins")).expect("a directory");
+        for entry in std::fs::read_dir(self.file(member, "")).expect("the member's files").flatten() {
+            if entry.path().is_file() {
+                std::fs::copy(entry.path(), target.join(entry.file_name())).expect("the file is copied");
+            }
+        }
+        let settings = std::fs::read_to_string(target.join("muster.toml")).expect("the copy");
+        std::fs::write(target.join("muster.toml"), edit(settings)).expect("the copy is written");
+    }
+
     pub(super) fn wipe_data(&self, member: usize) {
         std::fs::remove_dir_all(self.file(member, "data")).expect("the data is removed");
     }
