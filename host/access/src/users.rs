@@ -190,6 +190,11 @@ impl AccessControl {
         tasks.spawn("identity-providers", |stop| providers.watch(move || access.short_group_names(), stop));
     }
 
+    /// Returns the identity providers.
+    pub fn providers(&self) -> &crate::providers::Providers {
+        &self.0.options.providers
+    }
+
     /// If this node bootstraps the group, waits until the policy is stored and the configured administrator
     /// can log in.
     pub async fn wait_initialized(&self) {

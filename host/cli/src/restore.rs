@@ -9,7 +9,7 @@ use muster_core::persist::RowChange;
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
 use muster_rollout::PluginRestore;
-use muster_server::node::{DATA_FILE, DataDir, LOCK_FILE};
+use muster_server::node::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE};
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
 use std::fs::{self, File};
@@ -99,8 +99,13 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
     } else {
         "All logins have ended; --keep-logins would keep them. `muster status` lists the refused clients."
     };
+    let lists = if data_dir.join(LAST_KNOWN_FILE).exists() {
+        format!("\nThe instance lists in {LAST_KNOWN_FILE} are kept.")
+    } else {
+        String::new()
+    };
     format!(
-        "Restored {rows} rows, {from}.{plugins}{keys}\n{logins}\n\
+        "Restored {rows} rows, {from}.{plugins}{keys}\n{logins}{lists}\n\
          Node {node} is the only member of the new group {group}.\n\
          Now start it on {}. Start the other members of the new cluster with empty data directories; they \
          replicate all data from it.",
@@ -166,7 +171,8 @@ impl RestoreDirectory<'_> {
         }
         if let Some(name) = self.find_unexpected_entry().map_err(failed)? {
             let text = format!(
-                "{} contains {name}: a backup can only be restored into an empty directory",
+                "{} contains {name}: a backup can only be restored into an empty directory, in which only \
+                 {LAST_KNOWN_FILE} may remain",
                 self.data_dir.display()
             );
             return Err(Failure::usage(text));
@@ -185,7 +191,8 @@ impl RestoreDirectory<'_> {
         for entry in fs::read_dir(self.data_dir)? {
             let name = entry?.file_name();
             let is_allowed =
-                name == LOCK_FILE || name == "lost+found" || (name == DATA_FILE && !self.has_data());
+                [LOCK_FILE, LAST_KNOWN_FILE, "lost+found"].iter().any(|allowed| name == *allowed)
+                    || (name == DATA_FILE && !self.has_data());
             if !is_allowed {
                 return Ok(Some(name.display().to_string()));
             }

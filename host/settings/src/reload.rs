@@ -79,6 +79,17 @@ pub struct SettingsChanges {
 }
 
 impl Settings {
+    /// Returns the secrets that are read only at a start, by key. They may be references.
+    pub fn start_secrets(&self) -> impl Iterator<Item = (&'static str, &Secret)> {
+        let all = [
+            ("cluster.secret", &self.cluster.secret),
+            ("cluster.previous-secret", &self.cluster.previous_secret),
+            ("access.bootstrap-password", &self.access.bootstrap_password),
+            ("access.nacos-token-secret", &self.access.nacos_token_secret),
+        ];
+        all.into_iter().filter_map(|(key, secret)| Some((key, secret.as_ref()?)))
+    }
+
     /// Compares these settings with those of a newer version of their file.
     pub fn changes(&self, newer: &Self) -> SettingsChanges {
         let before = &self.written.0;

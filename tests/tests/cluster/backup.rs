@@ -242,6 +242,23 @@ fn restore_rejects_invalid_backups_and_non_empty_directories() {
 }
 
 #[test]
+fn restore_in_place_keeps_the_instance_lists() {
+    let mut node = Node::start();
+    node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=7").ok();
+    let file = node.directory().join("backup");
+    back_up(&node, &file);
+    node.stop();
+    let old = node.copy_data();
+    node.delete_data();
+    std::fs::create_dir(node.data()).expect("created");
+    let [from, to] = [old.path(), &node.data()].map(|directory| directory.join("remembered.jsonl"));
+    std::fs::copy(from, to).expect("copied");
+    assert!(restore(&file, &node.data()).contains("remembered.jsonl are kept"));
+    node.start_again();
+    assert_eq!(ports(&node, "web"), [7]);
+}
+
+#[test]
 fn failed_backup_keeps_the_existing_file() {
     let dir = TempDir::with_prefix("muster-backup-").expect("a temporary directory");
     let file = dir.path().join("backup");

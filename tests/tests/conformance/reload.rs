@@ -1,8 +1,11 @@
-//! SIGHUP reloads named checks, grants, hooks and filters, all or nothing.
+//! SIGHUP reloads named checks, grants, hooks and filters, all or nothing, and the providers' CAs.
+//! `http_tls` and `grpc_tls` cover the certificates of the ports.
 
 use crate::common::{LONG_LIVED, register, secs};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use muster_tests::secrets::MARKER;
 use muster_tests::target::HttpTarget;
+use muster_tests::tls::TlsFiles;
 use muster_tests::udp::Subscriber;
 use muster_tests::wait::ensure;
 use muster_tests::webhook::Receiver;
@@ -135,4 +138,67 @@ fn checks_hooks_and_filters_are_reloaded_all_or_nothing() {
     assert_eq!(listed(&node), 3);
     let service = node.get("/nacos/v1/ns/service?serviceName=checked").json();
     assert_eq!(service["clusters"][0]["healthChecker"]["type"], "TCP", "{service}");
+}
+
+#[test]
+fn every_secret_and_certificate_is_applied_or_named_as_needing_a_restart() {
+    let [old, new] = [TlsFiles::new(), TlsFiles::new()];
+    // Any server with a certificate of the new CA shows whether the node trusts that CA.
+    let server = new.config(false).set("http.tls", "enabled", "true");
+    let server = [("certificate", "server.pem"), ("key", "server.key")]
+        .into_iter()
+        .fold(server, |config, (key, file)| config.text("http.tls", key, &new.path(file)));
+    let server = Node::with(server);
+    let start_only = [
+        ("cluster", "secret"),
+        ("cluster", "previous-secret"),
+        ("access", "bootstrap-password"),
+        ("access", "nacos-token-secret"),
+    ];
+    let write_secret = |name: &str, version: u8| {
+        old.write(name, &BASE64_STANDARD.encode(format!("{:>32}", format!("{version} of {name}"))));
+    };
+    let mut settings = config(&format!(
+        "[access.oidc]\nissuer = 'https://localhost:{port}'\nclient-id = 'muster'\nca = {ca:?}\n\
+         console-url = 'https://localhost/nacos'\n\
+         [access.ldap]\nurls = ['ldaps://localhost:{port}']\nbase = 'dc=example'\nca = {ca:?}\n",
+        port = server.port(),
+        ca = old.path("ca.pem"),
+    ));
+    for (table, key) in start_only.into_iter().chain([("config.encryption", "keys")]) {
+        write_secret(key, 1);
+        let reference = if key == "keys" { "['secret:keys']".into() } else { format!("'secret:{key}'") };
+        settings = settings.set(table, key, &reference);
+        settings = settings.set("secrets", key, &format!("{{ file = {:?} }}", old.path(key)));
+    }
+    let mut node = Node::with(settings.clone());
+    let distrusts = |node: &Node| {
+        ["oidc", "ldap"].map(|provider| {
+            let output = muster_tests::login::cli(node, &["access", "test", provider]).output().unwrap();
+            let report = String::from_utf8_lossy(&output.stdout).into_owned();
+            assert!(report.contains("FAILED"), "{output:?}");
+            report.contains("certificate")
+        })
+    };
+    assert_eq!(distrusts(&node), [true; 2]);
+    assert!(!reload(&mut node, settings.clone(), SUCCEEDED).contains("restart"));
+
+    old.write("ca.pem", &new.issuer.pem());
+    start_only.into_iter().for_each(|(_, key)| write_secret(key, 2));
+    write_secret("keys", 2);
+    eventually(secs(60.0), || {
+        let log = node.log();
+        let counts =
+            ["its setting needs a restart", "send SIGHUP to use it"].map(|text| log.matches(text).count());
+        ensure(counts == [start_only.len(), 1] && !log.contains("reloaded a secret"), || log)
+    });
+    let log = reload(&mut node, settings.clone(), SUCCEEDED);
+    let keys =
+        "access.bootstrap-password, access.nacos-token-secret, cluster.previous-secret, cluster.secret";
+    assert!(log.lines().any(|line| line.contains("need a restart") && line.contains(keys)), "{log}");
+    assert_eq!(distrusts(&node), [false; 2]);
+
+    old.write("ca.pem", "no certificate");
+    assert!(reload(&mut node, settings, FAILED).contains("contains no certificate"));
+    assert_eq!(distrusts(&node), [false; 2]);
 }

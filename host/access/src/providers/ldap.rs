@@ -5,6 +5,7 @@ use super::gate::ProviderGate;
 use super::ldap_syntax::{any_group, enclose, fill, format_guid, is_reset, primary_group};
 use super::outcome::ProviderError::{self, Refused, Unavailable};
 use super::outcome::{Person, Steps, quote};
+use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use http::Uri;
 use ldap3::controls::{Control, RawControl};
@@ -34,8 +35,9 @@ const MAX_FILTER_NAMES: usize = 100;
 
 pub(crate) struct LdapClient {
     pub(crate) gate: ProviderGate,
-    settings: LdapSettings,
-    tls: Tls,
+    pub(super) settings: LdapSettings,
+    /// Replaced when the CA file is reloaded.
+    pub(super) tls: ArcSwap<Tls>,
     secrets: SecretStore,
     /// Index of the URL to try first.
     preferred: AtomicUsize,
@@ -44,7 +46,7 @@ pub(crate) struct LdapClient {
 impl LdapClient {
     pub(super) fn new(settings: LdapSettings, tls: Tls, secrets: SecretStore) -> Self {
         let gate = ProviderGate::new(Provider::Ldap, settings.timeout);
-        Self { gate, settings, tls, secrets, preferred: AtomicUsize::new(0) }
+        Self { gate, settings, tls: ArcSwap::from_pointee(tls), secrets, preferred: AtomicUsize::new(0) }
     }
 
     /// Tries what can be tried without a person, and sets the status.
@@ -152,8 +154,9 @@ impl LdapClient {
         let parsed: Uri = url.parse().map_err(io::Error::other)?;
         let port = parsed.port_u16().unwrap_or(if parsed.scheme_str() == Some("ldaps") { 636 } else { 389 });
         let stream = connect_tcp((parsed.host().unwrap_or_default().trim_matches(['[', ']']), port)).await?;
-        let settings =
-            LdapConnSettings::new().set_config(self.tls.config()).set_starttls(self.settings.start_tls);
+        let settings = LdapConnSettings::new()
+            .set_config(self.tls.load().config())
+            .set_starttls(self.settings.start_tls);
         LdapConnAsync::with_settings(settings.set_std_stream(StdStream::Tcp(stream.into_std()?)), url).await
     }
 

@@ -16,7 +16,7 @@ pub(crate) use outcome::{Person, ProviderError, Steps, quote};
 use ldap::LdapClient;
 use muster_api::access::ProviderStatus;
 use muster_base::tasks::TaskResult;
-use muster_client::Tls;
+use muster_client::{Client, Tls};
 use muster_core::access::Provider;
 use muster_settings::AccessSettings;
 use muster_settings::plugin_secrets::SecretStore;
@@ -79,6 +79,24 @@ impl Providers {
             providers.ldap = Some(Arc::new(LdapClient::new(ldap.clone(), tls, secrets.clone())));
         }
         Ok(providers)
+    }
+
+    /// Reads the providers' CA files again, for new connections.
+    ///
+    /// # Errors
+    /// Fails if a file is invalid. Its provider keeps the previous CAs.
+    pub fn reload_certificates(&self) -> Result<(), InvalidProvider> {
+        let oidc = self.oidc.iter().try_for_each(|oidc| {
+            let tls = Tls::load(oidc.settings.ca.as_deref(), None).map_err(invalid("oidc.ca"))?;
+            oidc.http.store(Arc::new(Client::new(Some(tls))));
+            Ok(())
+        });
+        let ldap = self.ldap.iter().try_for_each(|ldap| {
+            let tls = Tls::load(ldap.settings.ca.as_deref(), None).map_err(invalid("ldap.ca"))?;
+            ldap.tls.store(Arc::new(tls));
+            Ok(())
+        });
+        oidc.and(ldap)
     }
 
     pub(crate) const fn has(&self, provider: Provider) -> bool {

@@ -7,6 +7,7 @@ use super::gate::ProviderGate;
 use super::id_token::{ExpectedClaims, KeySet};
 use super::outcome::ProviderError::{self, Refused, Unavailable};
 use super::outcome::{Person, Steps, quote};
+use arc_swap::ArcSwap;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
@@ -75,7 +76,8 @@ pub fn s256(verifier: &str) -> String {
 pub(crate) struct OidcClient {
     pub(crate) gate: ProviderGate,
     pub(crate) settings: OidcSettings,
-    http: Client,
+    /// Replaced when the CA file is reloaded.
+    pub(super) http: ArcSwap<Client>,
     secrets: SecretStore,
 }
 
@@ -84,7 +86,7 @@ impl OidcClient {
         Self {
             gate: ProviderGate::new(Provider::Oidc, TIMEOUT),
             settings,
-            http: Client::new(Some(tls)),
+            http: ArcSwap::from_pointee(Client::new(Some(tls))),
             secrets,
         }
     }
@@ -280,7 +282,11 @@ impl OidcClient {
         let failed = |error: String| Unavailable(format!("cannot reach {what}: {error}"));
         let request =
             request.header(ACCEPT, "application/json").body(body).map_err(|error| failed(quote(&error)))?;
-        self.http.fetch(request, TIMEOUT, MAX_RESPONSE_BYTES).await.map_err(|error| failed(quote(&error)))
+        self.http
+            .load_full()
+            .fetch(request, TIMEOUT, MAX_RESPONSE_BYTES)
+            .await
+            .map_err(|error| failed(quote(&error)))
     }
 }
 

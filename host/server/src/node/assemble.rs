@@ -189,7 +189,7 @@ impl OpenedNode {
         let status = Arc::new(NodeStatus::default());
         fitness::initialize(&status, &store);
         super::clocks::start_ticking(&stages.work, clock.clone());
-        secret_files::watch(&stages.work, secrets.clone());
+        let start_secrets = super::reload::StartSecrets::resolve(settings, &secrets);
         setup::watch_store(&stages.work, store.clone());
         let access = setup::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;
         access.start(&stages.work, self.is_new);
@@ -235,11 +235,14 @@ impl OpenedNode {
         monitor.clone().spawn(&stages.work);
         super::migration::watch(&stages.work, Arc::clone(&status), configs.clone(), registry.naming.clone());
         let hooks = events::start_hooks(&context, &registry).await?;
+        secret_files::watch(&stages.work, secrets.clone(), context.current_settings.clone());
         let reloader = SettingsReloader {
             current: context.current_settings.clone(),
             status: Arc::clone(&status),
             tls: tls.clone(),
+            providers: context.access.providers().clone(),
             secrets,
+            start_secrets,
             grants: registry.services.grants.clone(),
             binder: registry.binder.clone(),
             hooks,

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 /// Name of the file with the Raft log and the rows.
 pub const DATA_FILE: &str = "muster.redb";
+/// Name of the file with the last-known ephemeral instances.
+pub const LAST_KNOWN_FILE: &str = "remembered.jsonl";
 /// Name of the lock file.
 pub const LOCK_FILE: &str = "muster.lock";
 /// Permission bits of the group and of other users.

@@ -6,7 +6,9 @@
 
 use super::error::StartError;
 use super::{PortsTls, limits, setup, validators};
+use muster_access::providers::Providers;
 use muster_base::clock::Clock;
+use muster_base::secret::Secret;
 use muster_base::status::NodeStatus;
 use muster_config::{ConfigService, Keyring};
 use muster_events::hooks::{Hooks, PreparedHooks};
@@ -41,13 +43,35 @@ pub struct SettingsReloader {
     pub(super) current: CurrentSettings,
     pub(super) status: Arc<NodeStatus>,
     pub(super) tls: PortsTls,
+    pub(super) providers: Providers,
     pub(super) secrets: SecretStore,
+    pub(super) start_secrets: StartSecrets,
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) hooks: Hooks,
     pub(super) configs: ConfigService,
     pub(super) rollouts: RolloutContext,
     pub(super) clock: Clock,
+}
+
+/// The values that the node got for its [`Settings::start_secrets`].
+#[derive(Clone)]
+pub(super) struct StartSecrets(Vec<(&'static str, Option<Secret>)>);
+
+impl StartSecrets {
+    pub(super) fn resolve(settings: &Settings, secrets: &SecretStore) -> Self {
+        Self(
+            settings
+                .start_secrets()
+                .map(|(key, value)| (key, secrets.resolve_reference(value).ok()))
+                .collect(),
+        )
+    }
+
+    /// Returns the keys that have another value in `newer`.
+    fn changed_keys(&self, newer: Self) -> impl Iterator<Item = String> {
+        newer.0.into_iter().filter(|secret| !self.0.contains(secret)).map(|(key, _)| key.to_owned())
+    }
 }
 
 /// Settings that have passed validation. Dropping them changes nothing.
@@ -71,16 +95,14 @@ impl SettingsReloader {
             failure = Some("its settings were rejected");
         }
         let settings = self.current.load_full();
-        for (port, tls) in
-            [(&self.tls.grpc, setup::grpc_tls(&settings)), (&self.tls.http, setup::http_tls(&settings))]
-        {
-            match unexpired(tls, &self.clock) {
-                Ok(tls) => port.replace(tls),
-                Err(error) => {
-                    tracing::error!(%error, "failed to reload certificates; keeping the previous values");
-                    failure.get_or_insert("a certificate was rejected");
-                }
-            }
+        let certificates = [
+            unexpired(setup::grpc_tls(&settings), &self.clock).map(|tls| self.tls.grpc.replace(tls)),
+            unexpired(setup::http_tls(&settings), &self.clock).map(|tls| self.tls.http.replace(tls)),
+            self.providers.reload_certificates().map_err(|error| StartError::from(error).into()),
+        ];
+        for error in certificates.into_iter().filter_map(Result::err) {
+            tracing::error!(%error, "failed to reload certificates; keeping the previous values");
+            failure.get_or_insert("a certificate was rejected");
         }
         // The cause stays in the log: it may quote the file, which not every reader of the status may see.
         self.status.reload.set(failure.map(str::to_owned));
@@ -94,12 +116,18 @@ impl SettingsReloader {
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
         let current = self.current.load_full();
         let clock = self.clock.clone();
-        let (settings, changes, secrets) = tokio::task::spawn_blocking(move || {
+        let (settings, mut changes, secrets) = tokio::task::spawn_blocking(move || {
             let (newer, secrets) = read(&current, &clock)?;
             let changes = current.changes(&newer);
             Ok::<_, ReloadError>((Arc::new(current.reloaded(newer)), changes, secrets))
         })
         .await??;
+        // A setting can stay the same while the secret that it refers to changes.
+        changes
+            .need_restart
+            .extend(self.start_secrets.changed_keys(StartSecrets::resolve(&settings, &secrets)));
+        changes.need_restart.sort();
+        changes.need_restart.dedup();
         let keyring = setup::keyring(&settings, &secrets)?;
         let (filters, hooks) = self.bind_plugins(&settings, &secrets).await?;
         Ok(PreparedSettings { settings, changes, secrets, filters, hooks, keyring })

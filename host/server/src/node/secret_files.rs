@@ -1,13 +1,15 @@
 //! Reloads secrets when their files change. Kubernetes, for one, replaces tokens without sending a signal.
 
+use muster_base::secret::Secret;
 use muster_base::tasks::Tasks;
-use muster_settings::plugin_secrets::{SecretFileWatcher, SecretStore};
+use muster_settings::plugin_secrets::{SecretFileWatcher, SecretStore, parse_reference};
+use muster_settings::{CurrentSettings, Settings};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Spawns the task that polls the files of `secrets`.
-pub(super) fn watch(tasks: &Tasks, secrets: SecretStore) {
+pub(super) fn watch(tasks: &Tasks, secrets: SecretStore, settings: CurrentSettings) {
     tasks.spawn("secret-files", |stop| async move {
         let mut watcher = SecretFileWatcher::new(secrets);
         loop {
@@ -20,7 +22,7 @@ pub(super) fn watch(tasks: &Tasks, secrets: SecretStore) {
             (events, watcher) = polled?;
             for event in events {
                 match event {
-                    Ok(secret) => tracing::info!(secret, "reloaded a secret whose file changed"),
+                    Ok(secret) => log_change(&settings.load(), &secret),
                     Err(error) => {
                         tracing::warn!(%error, "failed to reload a secret; keeping the previous value")
                     }
@@ -28,4 +30,16 @@ pub(super) fn watch(tasks: &Tasks, secrets: SecretStore) {
             }
         }
     });
+}
+
+/// Logs whether the new value of `secret` is in use, or what it needs for that.
+fn log_change(settings: &Settings, secret: &str) {
+    let refers_to_it = |setting: &Secret| parse_reference(setting.reveal()) == Some(secret);
+    if let Some((key, _)) = settings.start_secrets().find(|(_, setting)| refers_to_it(setting)) {
+        tracing::warn!(secret, key, "the file of a secret changed, and its setting needs a restart");
+    } else if settings.config.encryption.keys.iter().any(refers_to_it) {
+        tracing::warn!(secret, "the file of an encryption key changed; send SIGHUP to use it");
+    } else {
+        tracing::info!(secret, "reloaded a secret whose file changed");
+    }
 }

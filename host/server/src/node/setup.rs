@@ -1,6 +1,6 @@
 //! Builds the components of a node from its settings.
 
-use super::data_dir::{DATA_FILE, DataDir};
+use super::data_dir::{DATA_FILE, DataDir, LAST_KNOWN_FILE};
 use super::error::StartError;
 use super::file_limit::FileLimit;
 use super::{REQUESTS_SHARE, ShutdownStages};
@@ -361,7 +361,7 @@ pub(super) async fn start_last_known(
     if context.settings.naming.restart_hold.is_zero() {
         return Ok(());
     }
-    let file = context.data_dir.file("remembered.jsonl");
+    let file = context.data_dir.file(LAST_KNOWN_FILE);
     let started = last_known::start(&context.stages.last_known, file, naming, context.clock.clone()).await;
     started.map_err(StartError::LastKnown)
 }
