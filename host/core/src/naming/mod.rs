@@ -181,7 +181,7 @@ impl Naming {
             self.pushes.next_deadline().into_iter().chain(self.recent_subscriptions.next_deadline()).min();
         let seeds = self.registry.last_known.seeds.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
-        let checks = self.checks.next_deadline();
+        let checks = self.registry.last_known.next_review().or_else(|| self.checks.next_deadline());
         let distro = self.distro_deadline();
         let suspects = self.retention.replacements.inquire_at;
         let all = [timer, push, seeds, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];

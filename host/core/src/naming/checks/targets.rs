@@ -219,6 +219,7 @@ impl HealthChecks {
         previous: Option<&ServiceMetadata>,
     ) {
         self.forget_service(key);
+        registry.last_known.note_new_check(key);
         self.wake_all(now, Some(key));
         self.restart_unchecked(now, registry, key);
         let service = registry.view(key);
@@ -283,6 +284,7 @@ impl HealthChecks {
         let previous = std::mem::replace(&mut self.rules, Arc::new(rules));
         self.effects.push(Effect::CheckRules(self.rules.clone()));
         self.resolved.retain(|service, _| !affected.covers_service(service));
+        registry.last_known.note_new_checks(|service| affected.covers_service(service));
         let services = registry.services.keys().filter(|service| affected.covers_service(service));
         self.outdated.extend(services.map(|service| (service.clone(), previous.clone())));
         self.follow_rules(now, registry);
@@ -290,6 +292,7 @@ impl HealthChecks {
 
     /// Selects the checks of all instances again, in this step and the next ones.
     pub(super) fn reselect_all(&mut self, now: Millis, registry: &mut Registry) {
+        registry.last_known.note_new_checks(|_| true);
         self.outdated.extend(registry.services.keys().map(|service| (service.clone(), self.rules.clone())));
         self.follow_rules(now, registry);
     }

@@ -20,7 +20,7 @@ use crate::instance::{Cause, Instance};
 use crate::naming::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -55,6 +55,9 @@ pub(in crate::naming) struct LastKnownInstances {
     removed: HashSet<(ServiceKey, ArcStr, u16)>,
     /// Another member has sent all data up to this time.
     superseded_until: Millis,
+    /// The services with saved instances whose check may have changed. A new member borrows instances before
+    /// it has the check bindings.
+    to_review: BTreeSet<ServiceKey>,
     pub(in crate::naming) seeds: Seeds,
 }
 
@@ -72,6 +75,27 @@ impl LastKnownInstances {
     pub(in crate::naming) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {
         let all = self.saved().into_iter().zip(self.ends(hold_end));
         all.filter(|(lists, _)| !lists.services.is_empty()).map(|(_, end)| end).min()
+    }
+
+    /// Notes that the checks of the `affected` services may have changed.
+    pub(in crate::naming) fn note_new_checks(&mut self, affected: impl Fn(&ServiceKey) -> bool) {
+        let services = self.own.services.keys().chain(self.borrowed.services.keys());
+        self.to_review.extend(services.filter(|service| affected(service)).cloned());
+    }
+
+    /// Like [`Self::note_new_checks`], for one service.
+    pub(in crate::naming) fn note_new_check(&mut self, service: &ServiceKey) {
+        if self.contains_service(service) {
+            self.to_review.insert(service.clone());
+        }
+    }
+
+    pub(in crate::naming) fn next_review(&self) -> Option<Millis> {
+        (!self.to_review.is_empty()).then_some(JOB_IN_PROGRESS)
+    }
+
+    fn saved_mut(&mut self) -> [&mut SavedLists; 2] {
+        [&mut self.own, &mut self.borrowed]
     }
 
     /// Returns the time that the lists of another member must be newer than to add anything.
@@ -301,6 +325,27 @@ impl Naming {
             last_known.own.saved_at = Millis(0);
         }
         self.borrow_from_next(now);
+    }
+
+    /// Derives the details of saved instances from their current check, for as many as one step handles.
+    pub(in crate::naming) fn review_last_known(&mut self) {
+        let mut handled = 0;
+        while handled < MAX_STEP_ITEMS
+            && let Some(service) = self.registry.last_known.to_review.pop_first()
+        {
+            handled += 1;
+            for index in 0..2 {
+                let saved = self.registry.last_known.saved()[index].services.get(&service);
+                let instances: Vec<_> = saved.into_iter().flat_map(BTreeMap::values).cloned().collect();
+                handled += instances.len();
+                for instance in instances {
+                    let reviewed = self.as_saved(&service, Instance::clone(&instance));
+                    self.registry.last_known.saved_mut()[index].add(&service, reviewed);
+                }
+            }
+            self.registry.invalidate_draft(&service);
+            self.mark_changed(&service);
+        }
     }
 
     /// Lists the instances of `service` that `add` adds, except those that are registered.

@@ -224,6 +224,21 @@ fn service_that_has_never_passed_can_be_drained_down_to_one_instance() {
 }
 
 #[test]
+fn saved_instance_is_held_back_once_a_new_member_has_the_binding() {
+    let mut first = node(readiness("HTTP"));
+    first.publish(3, vec![at(3)]);
+    assert_eq!(first.run_failing(&[3]), [[1, 2]]);
+    let saved = [1, 2, 3].map(|port| first.instance(port).clone()).to_vec();
+
+    let mut new = TestNode::new(NamingOptions::default());
+    new.step(|naming, now| naming.restore_last_known(now, [(web(), saved)]));
+    new.bind(namespace(), Some(readiness("HTTP")));
+    assert_eq!(new.ports(&CLIENT), [1, 2]);
+    new.bind(namespace(), None);
+    assert_eq!(new.ports(&CLIENT), [1, 2, 3]);
+}
+
+#[test]
 fn new_binding_and_new_flag_hold_nothing_back() {
     for before in [check("NONE"), check("HTTP")] {
         let mut node = node(before);
