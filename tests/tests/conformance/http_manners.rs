@@ -88,3 +88,23 @@ fn the_consoles_probes_and_state_need_no_login() {
     let state = node.get("/nacos/v3/console/server/state").json();
     assert!(state["version"].is_string() && state["auth_enabled"] == "true", "{state}");
 }
+
+#[test]
+fn route_without_the_context_path_gets_404_with_its_full_path() {
+    let node = crate::common::node();
+    node.post("/v3/auth/user/login").has(404, "use /nacos/v3/auth/user/login");
+    node.get("/v3/console/cs/config?dataId=a&groupName=G").has(404, "use /nacos/v3/console/cs/config");
+    node.get("/v1/ns/instance/list?serviceName=a").has(404, "use /nacos/v1/ns/instance/list");
+    for path in ["/v3/console/ns/service/list", "/nacos/v3/console/ns/service/list"] {
+        node.get(path).has(501, "Muster has /v3/admin/ns/ instead");
+    }
+}
+
+#[test]
+fn longest_url_is_served_and_a_longer_one_gets_414() {
+    let status = |bytes: usize| {
+        let start = "/nacos/v1/console/health/liveness?padding=";
+        crate::common::node().get(format!("{start}{}", "x".repeat(bytes - start.len()))).status
+    };
+    assert_eq!([status(65_534), status(65_535)], [200, 414]);
+}

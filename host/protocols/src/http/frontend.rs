@@ -159,7 +159,8 @@ impl HttpFrontend {
                 (&self.router.unmatched, reply)
             }
             RouteMatch::NotFound => {
-                let reply = rejection.unwrap_or_else(|| (self.fallback)(&head, path, None));
+                let reply = rejection.or_else(|| self.missing_context_path(&head));
+                let reply = reply.unwrap_or_else(|| (self.fallback)(&head, path, None));
                 (&self.router.unmatched, reply)
             }
         };
@@ -212,6 +213,19 @@ impl HttpFrontend {
         let path = head.uri.path();
         let route_path = path.strip_prefix(self.settings.context_path.as_str());
         route_path.or_else(|| self.settings.root_paths.contains(&path).then_some(path))
+    }
+
+    /// Names the full path of a route that was requested without the context path, as Nacos 3 serves its
+    /// console. The route is not served there, because proxies guard only the full path.
+    fn missing_context_path(&self, head: &Parts) -> Option<HttpResponse> {
+        let path = Some(head.uri.path()).filter(|_| self.route_path(head).is_none())?;
+        let format = match self.router.find(&head.method, path) {
+            RouteMatch::Route(route) => route.family.error_format,
+            RouteMatch::WrongMethod(family) => family.error_format,
+            RouteMatch::NotFound => return None,
+        };
+        let text = format!("no such api:{}:{path}; use {}{path}", head.method, self.settings.context_path);
+        Some(ApiError::not_found(super::codes::RESOURCE_NOT_FOUND, text).render(format))
     }
 
     /// Rejects a request if its API is disabled, the node is unfit for it, or a rate limit is exceeded.

@@ -8,6 +8,7 @@ use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply::{self, HttpResponse};
 use muster_registry::http::V1_NAMING;
 
+const CONSOLE: &str = "this route of Nacos's console";
 const LOG_LEVELS: &str = "changing log levels over HTTP";
 
 /// Path prefixes of unsupported Nacos APIs, each with the name of its feature. The first match applies.
@@ -23,11 +24,12 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("/v3/client/cs/", "this part of configuration management"),
     ("/v3/admin/cs/", "this part of configuration management"),
     ("/v3/console/cs/", "this part of configuration management"),
-    ("/v1/auth/", "user management"),
-    ("/v3/auth/", "user management"),
-    ("/v1/console/", "the console"),
-    ("/v2/console/", "the console"),
-    ("/v3/console/", "the console"),
+    ("/v1/auth/", "this part of user management"),
+    ("/v3/auth/", "this part of user management"),
+    ("/v1/console/", CONSOLE),
+    ("/v2/console/", CONSOLE),
+    ("/v3/console/ns/", "the service API of Nacos's console (Muster has /v3/admin/ns/ instead)"),
+    ("/v3/console/", CONSOLE),
     ("/v1/core/", "this part of cluster management"),
     ("/v2/core/", "this part of cluster management"),
     ("/v3/admin/core/", "this part of cluster management"),
