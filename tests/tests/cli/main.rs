@@ -238,6 +238,10 @@ fn explain_shows_what_a_subscriber_receives() {
     assert!(output.contains("\"effectiveHealthy\": true"), "{output}");
     let missing = node.get("/nacos/v3/admin/muster/explain/subscriber?serviceName=nobody&ip=10.0.0.1");
     assert_eq!(missing.status, 404);
+
+    node.post("/nacos/v1/ns/instance?serviceName=seata&groupName=SEATA_GROUP&ip=127.0.0.7&port=1").ok();
+    let (_, output) = muster_tests::cli::muster_at(&node, &["explain", "subscriber", "seata", "10.1.2.3"]);
+    assert!(output.contains(r#""seata" has instances in the group "SEATA_GROUP""#), "{output}");
 }
 
 /// Starts a server that sends the same response to every HTTP request. Returns its port.

@@ -110,6 +110,9 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 let request =
                     ExplainSubscriber { service, ip, app, agent, clusters, healthy_only, aggregation: None };
                 let shown = show(client.server, &request, output, subscriber::as_text).await;
+                if !shown.as_ref().is_ok_and(|list| list.selection.known > 0) {
+                    subscriber::warn_of_namesakes(&client).await;
+                }
                 exit_code(&shown.map_err(about(&client))?.missing_members, 0)
             }
             Command::Config { config: mut key, ip, tag, labels, output } => {

@@ -8,7 +8,9 @@ use muster_api::explain::{
     ExplainedInstance, ExplainedQuery, ExplainedSubscriber, FilterFault, FilterInputs, FilterStep,
     ListExplanation, ListStep, ListStepKind,
 };
-use muster_api::views::PushDelivery;
+use muster_api::views::{ListServiceSummaries, PushDelivery};
+use muster_command::service_client::ServiceClient;
+use muster_command::warn;
 use muster_core::check_state::CheckState;
 
 pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &ListExplanation) -> String {
@@ -22,6 +24,26 @@ pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &Lis
     }
     let instances = selection.instances.iter().map(instance);
     format!("{}\n\n{}", table(&rows), with_header(&["", "INSTANCE", "CLUSTER", "HEALTH", "LIST"], instances))
+}
+
+/// Names the services of the same name that have instances in another group or namespace. Providers and
+/// consumers that differ in those are the commonest cause of an empty list.
+pub(super) async fn warn_of_namesakes(client: &ServiceClient<'_>) {
+    let request = ListServiceSummaries { search: Some(client.key.name().to_owned()), ..Default::default() };
+    // The explanation's own request has reported errors.
+    let Ok(found) = client.server.call(&request).await else { return };
+    for service in found.data.services {
+        let key = &service.name.0;
+        if key.name() == client.key.name() && *key != client.key && service.health.total > 0 {
+            warn(format!(
+                "{:?} has instances in the group {:?} of the namespace {:?}; a subscriber gets only those of \
+                 its own group and namespace",
+                key.name(),
+                key.group(),
+                key.namespace()
+            ));
+        }
+    }
 }
 
 fn subscribed(subscriber: &ExplainedSubscriber) -> String {
