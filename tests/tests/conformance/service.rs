@@ -405,3 +405,14 @@ fn catalog_instances_are_paged_and_missing_ones_named() {
     assert_eq!(list(node(), &s, "")["hosts"].as_array().map(Vec::len), Some(1));
     wait_listed(node(), &unknown, SHORT_TIMEOUT, &[]);
 }
+
+#[test]
+fn validation_of_a_check_refuses_an_unknown_type() {
+    let validate = |kind: &str| {
+        node().post(format!(
+            "/nacos/v3/admin/muster/services/validate?serviceName=web&kind=check&checkType={kind}"
+        ))
+    };
+    validate("HTPP").has(400, "unknown health checker type 'HTPP', known types: ");
+    assert_eq!([validate("HTTP").status, validate("NONE").status], [200; 2]);
+}

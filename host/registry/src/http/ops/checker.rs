@@ -71,14 +71,7 @@ pub(crate) async fn parse(
         return Ok((checker, warnings));
     }
     restore_redacted(&mut checker, stored);
-    let Some(plugin) = app.plugins.health_check(&checker.kind) else {
-        return Err(ApiError::illegal(format!(
-            "unknown health checker type '{}', known types: {}",
-            checker.kind,
-            kinds(app).join(", ")
-        ))
-        .into());
-    };
+    let plugin = app.plugins.health_check(&checker.kind).ok_or_else(|| unknown_kind(app, &checker.kind))?;
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     // An older member would store a check that it cannot run, and misjudge its share of the instances.
@@ -225,6 +218,11 @@ pub(crate) fn kinds(app: &NamingApi) -> Vec<String> {
     kinds.push(NO_CHECKER.into());
     kinds.sort_unstable();
     kinds
+}
+
+/// Returns the error for a type that is not among [`kinds`].
+pub(crate) fn unknown_kind(app: &NamingApi, kind: &str) -> ApiError {
+    ApiError::illegal(format!("unknown health checker type '{kind}', known types: {}", kinds(app).join(", ")))
 }
 
 /// Returns every type with its default settings (`health/checkers`).

@@ -3,7 +3,7 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::errors::invalid_instance;
-use crate::http::ops::{check_options, service};
+use crate::http::ops::{check_options, checker, service};
 use crate::http::router::Table;
 use crate::http::{forms, gate};
 use crate::naming::WriteError;
@@ -34,6 +34,9 @@ async fn validate_change(call: &Call<'_>, request: ValidateServiceChange) -> Res
         ServiceChangeKind::Check => {
             let cluster = forms::cluster(call).to_owned();
             let kind = call.params.required("checkType")?.to_owned();
+            if kind != NO_CHECKER && call.app.plugins.health_check(&kind).is_none() {
+                return Err(checker::unknown_kind(call.app, &kind));
+            }
             let settings = ClusterSettings {
                 checker: CheckerSettings { kind, ..CheckerSettings::default() },
                 metadata: service::cluster_metadata(call)?,
