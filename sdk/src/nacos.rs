@@ -78,7 +78,9 @@ pub fn text(bytes: &[u8]) -> Cow<'_, str> {
 /// Returns the first invalid entry. Skipping it would silently shrink the cluster.
 pub fn members(text: &str) -> Result<Vec<Member>, BadEntry> {
     let mut members = Vec::new();
-    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+    // Unlike `str::lines`, Java also ends a line at a bare CR. Otherwise a comment would hide the whole list.
+    let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+    for (index, line) in lines.enumerate() {
         let line = line.split('#').next().unwrap_or_default();
         for entry in line.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
             let bad = || BadEntry { line: index + 1, entry: entry.chars().take(128).collect() };
@@ -161,6 +163,7 @@ mod tests {
         let expected =
             [("192.168.1.1", None), ("192.168.1.2", Some(8849)), ("a.example", Some(80)), ("b_1", None)];
         assert_eq!(list(text), expected.map(|(address, port)| (address.to_owned(), port)));
+        assert_eq!(list(&text.replace('\n', "\r")), list(text));
     }
 
     #[test]
