@@ -120,9 +120,11 @@ impl ClusterProblem {
                 "mysql.no-quorum",
                 "the server does not reach a majority of its replication group",
             ),
-            Self::OutsideGroup => {
-                without_group("mysql.outside-group", "the server is not online in its replication group")
-            }
+            Self::OutsideGroup => without_group(
+                "mysql.outside-group",
+                "the server is not online in its replication group; if it belongs to none, remove \
+                 group_replication_group_name from its options",
+            ),
             Self::Unknown(message) => Verdict::warning("mysql.cluster-unknown", message),
         }
     }
