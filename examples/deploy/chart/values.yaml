@@ -67,9 +67,11 @@ dns:
 ingress:
   enabled: false
   className: ""
-  # SDKs send passwords and tokens in the query. Keep it out of the controller's error log too.
+  # SDKs send passwords and tokens in the query. These turn off the access logs of ingress-nginx and Traefik.
+  # Keep the query out of any other controller's access log, and out of error logs.
   annotations:
     nginx.ingress.kubernetes.io/enable-access-log: "false"
+    traefik.ingress.kubernetes.io/router.observability.accesslogs: "false"
   hosts: []
   tls: []
 
