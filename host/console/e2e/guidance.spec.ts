@@ -84,7 +84,7 @@ test('the check form is short, shows the defaults that apply, and keeps its butt
   await page.getByRole('button', { name: 'Bind a check' }).click();
   await expect(timeout).toHaveAttribute('placeholder', '3000');
   await expect(page.getByLabel('Passes until healthy')).toHaveAttribute('placeholder', '4');
-  await expect(button(page, 'Compare')).toBeInViewport({ ratio: 1 });
+  await expect(button(page, 'Save check')).toBeInViewport({ ratio: 1 });
   await page.getByRole('checkbox', { checked: true }).click();
   await expect(timeout).toHaveAttribute('placeholder', '500');
 });

@@ -1,7 +1,7 @@
 // Each test has its own cluster or node, because the overview describes everything on it.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import type { Page } from '@playwright/test';
 import { runDemo } from './support/demo';
 import { expect, expectAccessible, row, screenshot, test } from './support/fixtures';
@@ -95,6 +95,7 @@ test('a removed service that is down is named, and its page offers no changes', 
   const main = page.getByRole('main');
   await expect(headline).toHaveText('ledger is down');
   await expect(main).toContainText('muster service retire ledger -n public');
+  await expect(main).toContainText('Service ledger removed');
   await page.getByRole('link', { name: '1 down' }).click();
   await expect(row(page, 'ledger')).toContainText('Down');
   await row(page, 'ledger').getByRole('link').click();
@@ -110,6 +111,45 @@ test('a removed service that is down is named, and its page offers no changes', 
   await page.getByRole('button', { name: 'English' }).click();
   await page.goto(`${node.url}#/`);
   await expect(headline).toHaveText('ledger 不可用');
+});
+
+/** Starts a server that answers the commands of the REDIS check, and returns its port. */
+async function startRedis(role: 'master' | 'slave'): Promise<number> {
+  const info = `role:${role}\r\nmaster_link_status:up\r\ncluster_enabled:0\r\n`;
+  const server = createTcpServer((socket) =>
+    socket
+      .on('error', () => socket.destroy())
+      .on('data', (data) => {
+        for (const [command] of String(data).matchAll(/PING|INFO/g)) {
+          socket.write(command === 'PING' ? '+PONG\r\n' : `$${info.length}\r\n${info}\r\n`);
+        }
+      }),
+  );
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  stops.push(() => server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+test('a replica that the check rejects is no problem', async ({ page }) => {
+  const node = await startNode(['health.timeout = "10s"']);
+  stops.push(() => page.goto('about:blank').finally(node.stop));
+  const naming = `${node.url}v3/admin/ns`;
+  const form = { serviceName: 'cache', clusterName: 'DEFAULT', ephemeral: false };
+  const healthChecker = JSON.stringify({ type: 'REDIS', role: 'primary' });
+  const cluster = { ...form, checkPort: 80, useInstancePort4Check: true, healthChecker };
+  await expect(await page.request.post(`${naming}/service`, { form })).toBeOK();
+  await expect(await page.request.put(`${naming}/cluster`, { form: cluster })).toBeOK();
+  for (const role of ['master', 'slave'] as const) {
+    const instance = { ...form, ip: '127.0.0.1', port: await startRedis(role) };
+    await expect(await page.request.post(`${naming}/instance`, { form: instance })).toBeOK();
+  }
+  await page.goto(node.url);
+  const main = page.getByRole('main');
+  await expect(main).toContainText('1 instance not selected, because of the role', { timeout: 90_000 });
+  await expect(page.getByRole('heading', { level: 1 })).toContainText('healthy');
+  await expect(main).toContainText(/0 with problems.*0 unhealthy/);
+  await expect(main).not.toContainText(/failing|became unhealthy/);
+  await saveBothSizes(page, 'replica');
 });
 
 test('blind checks, warnings and flapping are named although every instance is healthy', async ({ page }) => {

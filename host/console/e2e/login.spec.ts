@@ -60,6 +60,9 @@ test.describe('a read-only user', () => {
         /write prod:DEFAULT_GROUP:naming\/inventory/,
       );
     }
+    const sidebar = page.locator('.sidebar');
+    await expect(sidebar).toContainText('Configurations');
+    await expect(sidebar).not.toContainText(/Plugins|Members|Activity|Access/);
     for (const [view, resource] of [
       ['plugins', 'plugins'],
       ['members', 'members'],

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { expect, open, password, row, test, unique } from './support/fixtures';
+import { expect, open, password, row, screenshot, test, unique } from './support/fixtures';
 
 test('a namespace is shown and granted by its name, and is remembered', async ({ page, api }) => {
   const [namespaceId, namespaceName, serviceName] = [randomUUID(), unique('生产环境'), unique('named')];
@@ -33,7 +33,10 @@ test('a namespace is shown and granted by its name, and is remembered', async ({
   await expect(dialog).toContainText(`${namespaceId}:*:*`);
 });
 
-test('a new service goes into a namespace that the user may write', async ({ page, api }) => {
+test('a new service goes into a namespace that the user may write, and others say that they are forbidden', async ({
+  page,
+  api,
+}) => {
   const [username, role] = [unique('lee'), unique('stagers')];
   await api('POST', '/v3/auth/user', { username, password: password() });
   await api('POST', '/v3/auth/role', { username, role });
@@ -43,6 +46,12 @@ test('a new service goes into a namespace that the user may write', async ({ pag
   await open(page, 'services');
   await page.getByRole('button', { name: 'Create service' }).click();
   await expect(page.getByRole('dialog').getByLabel('Namespace')).toHaveValue('staging');
+  await page.keyboard.press('Escape');
+  await open(page, 'configs?ns=prod');
+  await expect(page.getByRole('main')).toContainText('the permission read prod:*:config/*');
+  await screenshot(page, 'forbidden-namespace');
+  await open(page, 'services?ns=prod');
+  await expect(page.getByRole('main')).toContainText('the permission read prod:*:naming/*');
 });
 
 test('a list is not read again for the events of another namespace', async ({ page, api }) => {

@@ -52,6 +52,9 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await open(page, view(serviceName, '&tab=check'));
   await page.getByLabel('Interval (ms)').fill('7000');
   await page.getByLabel('Failures until unhealthy').fill('5');
+  await expect(page.getByRole('region', { name: 'What a save changes' })).toContainText(
+    /gives cluster DEFAULT its own check.*Interval \(ms\): Default → 7000.*Failures until unhealthy: Default → 5$/,
+  );
   await setCheck('/theirs');
   await page.getByRole('button', { name: 'Save check' }).click();
   await expect(path).toHaveValue('/theirs');
@@ -68,6 +71,16 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await expect(path).toHaveValue('/newer');
   await expect(setCheck('/', { expectedVersion: 'outdated' })).rejects.toThrow('have changed since they were read');
   await expect(setCheck('/', { metadata: 'muster.check.interval-ms=1' })).rejects.toThrow('from 1000 to 3600000');
+
+  await page.getByText('More settings').click();
+  await page.getByLabel('Hide failing instances from clients').check();
+  await page.getByRole('button', { name: 'Save check' }).click();
+  await expect
+    .poll(() => api('GET', DETAIL, { serviceName }))
+    .toMatchObject({ clusters: [{ metadata: { 'muster.check.hide-failing': 'true' } }] });
+  await expect(page.getByRole('region', { name: 'What a save changes' }).getByRole('listitem')).toHaveCount(0);
+  await page.getByRole('button', { name: 'Restore previous check' }).click();
+  await expect(page.getByLabel('Hide failing instances from clients')).not.toBeChecked();
 
   await page.getByRole('button', { name: 'English' }).click();
   await expect(page.getByLabel('请求路径（path）')).toHaveValue('/newer');
@@ -107,6 +120,29 @@ test('overrides are marked and reset, and the history names each action', async 
   await api('DELETE', '/v3/admin/ns/instance', instance);
 });
 
+test('enabling leaves an override only if the client registered the instance as disabled', async ({ page, api }) => {
+  const service = { serviceName: unique('enabled'), port: 9 };
+  const metadata = 'preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000';
+  await api('POST', '/v3/admin/ns/instance', { ...service, ip: '127.9.1.1', metadata });
+  await api('POST', '/v3/admin/ns/instance', { ...service, ip: '127.9.1.2', metadata, enabled: false });
+  await api('PUT', '/v3/admin/ns/instance/partial', { ...service, ip: '127.9.1.1', enabled: false, weight: 2 });
+  await open(page, view(service.serviceName));
+  await expect(row(page, '127.9.1.')).toContainText(['Disabled', 'Disabled']);
+  await page.getByRole('checkbox', { name: 'Select all' }).check();
+  await page.getByRole('button', { name: 'Enable…' }).click();
+  await confirm(page, 'Enable 2 instances');
+  const { instances } = await api<{ instances: { enabled: boolean; overrides: unknown }[] }>(
+    'GET',
+    '/v3/admin/muster/service-state',
+    { ...service, overrides: true },
+  );
+  expect(instances.map(({ enabled, overrides }) => [enabled, overrides])).toEqual([
+    [true, { weight: 2 }],
+    [true, { enabled: true }],
+  ]);
+  for (const ip of ['127.9.1.1', '127.9.1.2']) await api('DELETE', '/v3/admin/ns/instance', { ...service, ip });
+});
+
 test('an instance that expires is reported, although the rest is healthy', async ({ page, api }) => {
   const [namespaceId, serviceName] = [unique('lossy'), 'cart'];
   const silent = { namespaceId, serviceName, ip: '127.9.0.7', port: 9 };
@@ -123,7 +159,7 @@ test('an instance that expires is reported, although the rest is healthy', async
   await expect(lost).toBeVisible({ timeout: 60_000 });
   await screenshot(page, 'lost-instances');
   await expect(page.getByRole('heading', { level: 1 })).not.toContainText('healthy');
-  await expect(row(page, 'cart')).toContainText('Heartbeats stopped');
+  await expect(page.getByRole('main')).toContainText(/1 instance became unhealthy.*cart.*Heartbeats stopped/);
   await lost.click();
   await expect(row(page, 'cart')).toContainText(/Warning.*1 lost.*1 \/ 2/);
   await page.locator('[data-row]').click();

@@ -1,7 +1,7 @@
 import { useQuery } from '@tanstack/preact-query';
 import { useNamespace } from '../lib/router';
 import { call } from './client';
-import { missingPermission, type Session, useSession } from './session';
+import { missingPermission, resourceName, type Session, useSession } from './session';
 
 /** The key of the names. It differs from the route's, whose counts change with every publish. */
 export const NAMES = '/names';
@@ -48,13 +48,20 @@ export function rememberedNamespace(session: Session): string | undefined {
   return localStorage.getItem(storageKey(session)) || undefined;
 }
 
-/** Returns whether the user may write anything of a kind in a namespace. */
-function mayWriteIn(session: Session, kind: 'services' | 'configs', id: string): boolean {
-  if (session.access[kind].write !== 'some') return session.access[kind].write === 'all';
+/** Returns whether the user may read or write anything of a kind in a namespace. */
+function mayActIn(session: Session, action: 'read' | 'write', kind: 'services' | 'configs', id: string): boolean {
+  if (session.access[kind][action] !== 'some') return session.access[kind][action] === 'all';
   const permissions = session.permissions
     .filter(({ resource }) => !resource.includes(kind === 'services' ? ':config/' : ':naming/'))
     .map((permission) => ({ ...permission, resource: `${permission.resource.split(':')[0]}:*` }));
-  return !missingPermission({ ...session, permissions }, 'write', kind, { namespace: id, group: 'any', name: 'any' });
+  return !missingPermission({ ...session, permissions }, action, kind, { namespace: id, group: 'any', name: 'any' });
+}
+
+/** Returns the permission that the user lacks to read anything of a kind in the selected namespace. */
+export function useNamespacePermission(kind: 'services' | 'configs'): string | undefined {
+  const session = useSession();
+  const id = useNamespace();
+  return id && !mayActIn(session, 'read', kind, id) ? `read ${resourceName(kind, id)}` : undefined;
 }
 
 /** Returns the namespace for a new object: the selected one, else the remembered or first one that the user may write. */
@@ -63,5 +70,7 @@ export function useDefaultNamespace(kind: 'services' | 'configs'): string {
   const selected = useNamespace();
   const listed = [...useNamespaceNames().keys()];
   const remembered = listed.filter((id) => id === rememberedNamespace(session));
-  return selected ?? [...remembered, 'public', ...listed].find((id) => mayWriteIn(session, kind, id)) ?? 'public';
+  return (
+    selected ?? [...remembered, 'public', ...listed].find((id) => mayActIn(session, 'write', kind, id)) ?? 'public'
+  );
 }

@@ -1,6 +1,7 @@
 // The text for each reason of an error. The type checker rejects a missing text, and one without a reason.
 import { label, language, tr } from '../lib/i18n';
 import type { ErrorReason } from './client';
+import { CHINESE_SYNTAX_ERRORS } from './syntaxText';
 
 const PARAMETERS = {
   dataId: 'Data ID',
@@ -143,7 +144,10 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'config-busy': ['配置正在被修改，请稍后重试。'],
   'content-blank': ['内容不能为空。'],
   'content-too-large': [({ max }) => `内容超过了 ${max} 字节的上限。`],
-  'invalid-syntax': [({ format }, message) => `内容不是有效的 ${format}。节点返回：${message}`],
+  'invalid-syntax': [
+    ({ format, line, column }, message) =>
+      `内容不是有效的 ${format}（第 ${line} 行，第 ${column} 列）：${syntaxText(message)}`,
+  ],
   'validation-failed': [(_, message) => `校验未通过。节点返回：${message}`],
   'invalid-tag': [({ tag }) => `标签 ${tag} 无效。`],
   'too-many-tags': [({ max }) => `标签最多 ${max} 个。`],
@@ -199,4 +203,10 @@ export function reasonText(reason: ErrorReason, message: string): string | undef
   const texts = TEXTS[reason.code] as Texts<ErrorReason> | undefined;
   const text = texts?.[language === 'zh' ? 0 : 1];
   return typeof text === 'function' ? text(reason, message) : text;
+}
+
+/** Translates the syntax error with which a message ends. An unknown one stays as it is. */
+export function syntaxText(message: string): string {
+  const known = Object.entries(CHINESE_SYNTAX_ERRORS).find(([english]) => message.endsWith(english));
+  return language === 'zh' && known ? known[1] : message;
 }

@@ -17,7 +17,7 @@ export function useSession(): Session {
 }
 
 /** Returns a resource as permissions spell it. */
-function resourceName(kind: ResourceKind, object: Named | string = '*'): string {
+export function resourceName(kind: ResourceKind, object: Named | string = '*'): string {
   if (kind !== 'services' && kind !== 'configs') return `${kind}/${object}`;
   const { namespace, group, name } = typeof object === 'string' ? { namespace: object, group: '*', name: '*' } : object;
   return `${namespace}:${group}:${kind === 'services' ? 'naming' : 'config'}/${name}`;

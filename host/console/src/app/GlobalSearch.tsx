@@ -10,7 +10,7 @@ import { addressHref, configHref, configOf, serviceHref, serviceOf } from '../li
 import { href } from '../lib/router';
 import { matcher } from '../lib/search';
 import { Picker, type PickerItem } from '../ui/Picker';
-import { PAGES } from './pages';
+import { useOfferedPages } from './pages';
 import { t } from './text';
 
 const PER_KIND = 12;
@@ -34,6 +34,7 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   const clients = useApi('/v3/admin/muster/clients', { search: text }, { enabled: readsServices && isAddress });
 
   const nameOf = useNamespaceName();
+  const pages = useOfferedPages();
   const matches = matcher(filter);
   const named = filter
     ? (services.data?.services ?? []).filter((s) =>
@@ -43,11 +44,13 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   const found = anywhere.data?.services ?? [];
   const hasMatchingInstances = found.some((service) => !matches(service.serviceName, service.groupName));
   const items: PickerItem[] = [
-    ...PAGES.filter(({ title, path }) => matches(title, path)).map(({ path, title, icon }) => ({
-      href: href(path),
-      label: title,
-      icon,
-    })),
+    ...pages
+      .filter(({ title, path }) => matches(title, path))
+      .map(({ path, title, icon }) => ({
+        href: href(path),
+        label: title,
+        icon,
+      })),
     ...(host.data?.instances.length
       ? [{ href: addressHref(ip), label: ip, detail: t.allAtAddress, icon: Server }]
       : []),

@@ -14,7 +14,7 @@ import type { Tone } from '../ui/tone';
 import { Account } from './Account';
 import { Brand } from './Brand';
 import { isFullWidth, isSearchOpen, isWindowNarrow } from './layout';
-import { findPage, PAGES, type PageEntry } from './pages';
+import { findPage, type PageEntry, useOfferedPages } from './pages';
 import { t } from './text';
 import { cycleTheme, theme } from './theme';
 
@@ -35,9 +35,15 @@ function Links({ section }: { section: PageEntry['section'] }): JSX.Element {
   const ns = useNamespace();
   const overview = useOverview().data;
   const proposals = useAllProposals().data?.filter(isForMe).length ?? 0;
+  const pages = useOfferedPages().filter((page) => page.section === section);
   return (
     <>
-      {PAGES.filter((page) => page.section === section).map((page) => {
+      {section === 'cluster' && pages.length > 0 && (
+        <div class="nav-group">
+          <small class="muted">{t.cluster}</small>
+        </div>
+      )}
+      {pages.map((page) => {
         const [count, tone] = attention(page.path, overview, proposals);
         return (
           <a
@@ -70,9 +76,6 @@ export function Sidebar({ isOpen }: { isOpen: boolean }): JSX.Element {
         <kbd>Ctrl K</kbd>
       </button>
       <Links section="main" />
-      <div class="nav-group">
-        <small class="muted">{t.cluster}</small>
-      </div>
       <Links section="cluster" />
       <div class="nav-gap" />
       <Links section="help" />

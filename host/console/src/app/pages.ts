@@ -13,7 +13,7 @@ import {
   Server,
 } from 'lucide-preact';
 import type { ComponentType } from 'preact';
-import type { ResourceKind } from '../api/session';
+import { missingPermission, type ResourceKind, useSession } from '../api/session';
 import { Overview } from '../pages/overview';
 import { pageTitles } from './text';
 
@@ -28,7 +28,7 @@ export interface PageEntry {
   load: () => Promise<{ default: ComponentType }>;
 }
 
-export const PAGES: PageEntry[] = [
+const PAGES: PageEntry[] = [
   {
     path: '',
     title: pageTitles.overview,
@@ -113,4 +113,10 @@ export const PAGES: PageEntry[] = [
 
 export function findPage(path: string): PageEntry | undefined {
   return PAGES.find((page) => page.path === path.split('/')[0]);
+}
+
+/** Returns the pages that the user may open. An anonymous user gets all of them, since they lead to the login. */
+export function useOfferedPages(): PageEntry[] {
+  const session = useSession();
+  return PAGES.filter(({ reads }) => !reads || session.user === null || !missingPermission(session, 'read', reads));
 }

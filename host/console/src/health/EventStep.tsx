@@ -4,9 +4,11 @@ import { useNamespaceName } from '../api/namespaces';
 import { time } from '../lib/format';
 import { Step } from '../ui/Timeline';
 import type { Tone } from '../ui/tone';
-import { eventDetail, eventHref, eventTitle, type NodeEvent } from './events';
+import { eventDetail, eventHref, eventTitle, isRoleRejection, type NodeEvent } from './events';
 
-function appearance(kind: NodeEvent['kind']): [Tone, LucideIcon?] {
+function appearance(event: NodeEvent): [Tone, LucideIcon?] {
+  const { kind } = event;
+  if (isRoleRejection(event)) return ['muted'];
   if (/\.(unhealthy|down|rolled-back)$/.test(kind)) return ['bad'];
   if (/\.(healthy|up|single-primary|checked)$/.test(kind)) return ['good'];
   if (/\.(paused|proposed|no-primary|multiple-primaries|unchecked)$/.test(kind)) return ['warning'];
@@ -16,7 +18,7 @@ function appearance(kind: NodeEvent['kind']): [Tone, LucideIcon?] {
 }
 
 export function EventStep({ event }: { event: NodeEvent }): JSX.Element {
-  const [tone, icon] = appearance(event.kind);
+  const [tone, icon] = appearance(event);
   const nameOf = useNamespaceName();
   const namespace = event.namespaceId && nameOf(event.namespaceId);
   return (

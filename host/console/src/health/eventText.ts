@@ -157,4 +157,14 @@ export const outcomeTitles: Partial<Record<string, Title>> = {
   ),
 };
 
+export const roleRejected: Title = tr<[string, number]>(
+  (_, n) => `${plural(n, 'instance')} not selected, because of the role`,
+  (_, n) => `${n} 个实例因角色不符而未被选用`,
+);
+
+export const serviceRemoved: Title = tr(
+  (s: string) => `Service ${s} removed`,
+  (s) => `服务 ${s} 已移除`,
+);
+
 export const several = tr('several objects', '多个对象');

@@ -3,10 +3,18 @@ import { address, dotted } from '../lib/format';
 import { configHref, proposalHref, serviceHref } from '../lib/links';
 import { href } from '../lib/router';
 import { causeText } from './causeText';
-import { betaTitles, eventTitles, outcomeTitles, several } from './eventText';
+import { betaTitles, eventTitles, outcomeTitles, roleRejected, serviceRemoved, several } from './eventText';
 import { causes } from './text';
 
 export type NodeEvent = Schemas['Event'];
+
+/** The codes with which the bundled checks reject a working server for its role. */
+const ROLE_CODES = ['mysql.read-only', 'postgres.role', 'redis.role'];
+
+/** Returns whether a check has rejected a role, as it does with every replica if it selects the primary. */
+export function isRoleRejection({ kind, code }: NodeEvent): boolean {
+  return kind === 'instance.unhealthy' && ROLE_CODES.includes(code ?? '');
+}
 
 export function eventTitle(event: NodeEvent, namespaceName = event.namespaceId): string {
   const plugin = event.plugin && `${event.plugin} ${event.version ?? ''}`.trim();
@@ -14,6 +22,8 @@ export function eventTitle(event: NodeEvent, namespaceName = event.namespaceId):
   const subject = event.serviceName ?? event.dataId ?? event.member ?? plugin ?? event.name ?? namespace;
   const title =
     (event.kind === 'release.aborted' && outcomeTitles[event.outcome ?? '']) ||
+    (event.kind === 'service.changed' && event.code === 'removed' && serviceRemoved) ||
+    (isRoleRejection(event) && roleRejected) ||
     (event.beta && betaTitles[event.kind]) ||
     eventTitles[event.kind];
   return title(subject ?? (event.kind === 'access.changed' ? '' : several), event.count);

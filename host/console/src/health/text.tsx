@@ -75,7 +75,7 @@ export const causes = {
   connection: tr('Connection lost', '连接断开'),
   client: tr('Registered as unhealthy', '注册为不健康'),
   manual: tr('Set to unhealthy by hand', '被手动设为不健康'),
-  request: tr('Changed by a request', '由请求修改'),
+  request: tr('Registered, removed or set through the API', '通过 API 注册、移除或设置'),
 };
 
 export const outcomes = {

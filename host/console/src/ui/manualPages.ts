@@ -17,13 +17,12 @@ export const MANUAL_PAGES = {
     path: 'operations/health-checks',
     translation: 'zh-CN/health-checks',
   },
-  import: { title: ['Import from Nacos', '从 Nacos 导入'], path: 'operations/import' },
   migration: {
     title: ['Migrate from Nacos', '从 Nacos 迁移'],
     path: 'operations/migrating-from-nacos',
     translation: 'zh-CN/migrating-from-nacos',
   },
-  clientLogins: { title: ['Require clients to log in', '要求客户端登录'], path: 'operations/client-authentication' },
-  recipes: { title: ['Recipes for script checks', '脚本检查示例'], path: 'operations/script-recipes' },
+  clientLogins: { title: ['Require clients to log in', '要求客户端登录'], path: 'operations/security' },
+  scripts: { title: ['Script checks', '脚本检查'], path: 'operations/script-checks' },
   pluginTutorial: { title: ['Write a health check', '编写健康检查'], path: 'sdk/tutorial' },
 } satisfies Record<string, ManualEntry>;

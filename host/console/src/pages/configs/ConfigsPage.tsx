@@ -1,7 +1,7 @@
 import { Download, FileCode, GitCompareArrows, Plus, Upload } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { useDefaultNamespace, useNamespaceName } from '../../api/namespaces';
+import { useDefaultNamespace, useNamespaceName, useNamespacePermission } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
@@ -11,7 +11,7 @@ import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
 import { Card } from '../../ui/Card';
 import { Empty, NoMatch } from '../../ui/Empty';
-import { ErrorNotice } from '../../ui/ErrorState';
+import { ErrorNotice, Forbidden } from '../../ui/ErrorState';
 import { FilterInput } from '../../ui/FilterInput';
 import { Heading } from '../../ui/Heading';
 import { Menu } from '../../ui/Menu';
@@ -56,6 +56,7 @@ export function ConfigsPage(): JSX.Element {
   const exporting = useExport();
   const target = useDefaultNamespace('configs');
   const missing = usePermission('write', 'configs', target);
+  const unreadable = useNamespacePermission('configs');
   const close = (): void => setDialog(undefined);
 
   const actions = (
@@ -82,6 +83,8 @@ export function ConfigsPage(): JSX.Element {
   const empty =
     term || Object.values(filters).some(Boolean) ? (
       !isSearching && <NoMatch clears={['q', ...FILTER_NAMES]} />
+    ) : unreadable ? (
+      <Forbidden permission={unreadable} />
     ) : (
       <Empty icon={FileCode} title={listText.empty(namespace ? nameOf(namespace) : '')}>
         <p>{listText.emptyHint}</p>
@@ -96,7 +99,7 @@ export function ConfigsPage(): JSX.Element {
     <Page title={text.configs} namespaced>
       <Heading
         title={text.configs}
-        subtitle={showsDeleted ? listText.deletedConfigs : all.data && listText.count(all.data.total)}
+        subtitle={showsDeleted ? listText.deletedConfigs : !unreadable && all.data && listText.count(all.data.total)}
       >
         {!showsDeleted && selected.length > 0 ? (
           <SelectionActions configs={selected} exporting={exporting} onOpen={setDialog} />

@@ -1,4 +1,5 @@
 import type { Schemas } from '../../api/client';
+import { syntaxText } from '../../api/reasonText';
 import { secretText } from './secretText';
 import { text } from './text';
 
@@ -24,7 +25,10 @@ export function problemsOf(check: Schemas['EditReview'] | undefined): Problem[] 
       line: finding.line ?? undefined,
     }),
   );
-  const all: Problem[] = check?.syntaxError ? [{ tone: 'bad', ...check.syntaxError }, ...findings] : findings;
+  const error = check?.syntaxError;
+  const all: Problem[] = error
+    ? [{ ...error, tone: 'bad', message: syntaxText(error.message) }, ...findings]
+    : findings;
   return all.sort((a, b) => Number(a.tone !== 'bad') - Number(b.tone !== 'bad'));
 }
 

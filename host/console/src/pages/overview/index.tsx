@@ -9,7 +9,6 @@ import { useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
 import { Unanswered } from '../../ui/Notice';
-import { ChangedServices } from './ChangedServices';
 import { Headline, headlineIncident, headlineProblem, isEmpty } from './Headline';
 import { Incident } from './Incident';
 import { NextSteps } from './NextSteps';
@@ -18,11 +17,10 @@ import { RecentActivity } from './RecentActivity';
 import { Totals } from './Totals';
 
 function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
-  const { incidents, otherProblems, otherProblemCount, services } = overview;
+  const { incidents, otherProblems, otherProblemCount } = overview;
   const incident = headlineIncident(overview);
   const inHeadline = headlineProblem(overview);
   const others = otherProblems.filter((problem) => problem !== inHeadline);
-  const problems = <ProblemList problems={others} total={otherProblemCount - (inHeadline ? 1 : 0)} />;
   return (
     <>
       <Headline overview={overview} />
@@ -35,20 +33,8 @@ function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
       <OtherIncidents overview={overview} incidents={incidents.filter((other) => other !== incident)} />
       {isEmpty(overview) && incidents.length === 0 && <NextSteps />}
       <Totals overview={overview} />
-      {services?.total ? (
-        <div class="columns main-and-side">
-          <div class="stack overview-main">
-            {problems}
-            <ChangedServices total={services.total} />
-          </div>
-          <RecentActivity />
-        </div>
-      ) : (
-        <>
-          {problems}
-          <RecentActivity />
-        </>
-      )}
+      <ProblemList problems={others} total={otherProblemCount - (inHeadline ? 1 : 0)} />
+      <RecentActivity />
     </>
   );
 }

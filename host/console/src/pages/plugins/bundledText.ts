@@ -40,7 +40,7 @@ const CHINESE: Record<string, PluginText> = {
     settings: {
       ...TLS,
       path: ['请求路径'],
-      headers: ['请求头', '格式为 name:value，多个用 | 分隔；值中含冒号的请求头不会发送'],
+      headers: ['请求头', '格式为 name:value，多个用 | 分隔；值中的冒号请写成 \\:'],
       // biome-ignore lint/suspicious/noTemplateCurlyInString: the plugin's own placeholder
       token: ['令牌', '替换请求头中的 `${secret.token}`'],
       expectedResponseCode: ['健康的状态码', '用于规则 `expected`，如 200,204 或 2xx'],

@@ -2,7 +2,7 @@ import { Boxes, HeartPulse, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
-import { useNamespaceName } from '../../api/namespaces';
+import { useNamespaceName, useNamespacePermission } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
@@ -18,6 +18,7 @@ import { Button } from '../../ui/Button';
 import { Card } from '../../ui/Card';
 import { CopyField } from '../../ui/Copy';
 import { Empty, NoMatch } from '../../ui/Empty';
+import { Forbidden } from '../../ui/ErrorState';
 import { FilterInput } from '../../ui/FilterInput';
 import { Heading } from '../../ui/Heading';
 import { Notice, Unanswered } from '../../ui/Notice';
@@ -71,7 +72,10 @@ export function ServiceList(): JSX.Element {
     );
   }, [all, affected, incident, filter, search, searched.data]);
   const views = useMemo(() => VIEWS.map((view) => ({ ...view, rows: found.filter(view.includes) })), [found]);
-  const empty = (
+  const unreadable = useNamespacePermission('services');
+  const empty = unreadable ? (
+    <Forbidden permission={unreadable} />
+  ) : (
     <Empty
       icon={Boxes}
       title={t.empty(namespaceId && nameOf(namespaceId))}
@@ -90,6 +94,7 @@ export function ServiceList(): JSX.Element {
       <Heading
         title={pageTitles.services}
         subtitle={
+          !unreadable &&
           query.data &&
           t.count(
             all.length,

@@ -1,18 +1,20 @@
 import type { JSX } from 'preact';
-import { call } from '../../api/client';
+import { call, type Schemas } from '../../api/client';
 import { Button } from '../../ui/Button';
 import { Field, fieldText } from '../../ui/Field';
 import { common } from '../../ui/text';
 import { ServiceFields, serviceMetadata } from './MetadataField';
-import { Resettable } from './Resettable';
-import { type ServiceProps, useWritePermission } from './service';
+import { Resettable, type ResettableProps } from './Resettable';
+import { loadDetail, type ServiceProps, useWritePermission } from './service';
 import { t } from './text';
-import { metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from './useSettingsForm';
+import { metadataFields, metadataOf, useSettingsForm } from './useSettingsForm';
 
-function SettingsForm(props: SettingsFormProps): JSX.Element {
+function SettingsForm(props: ServiceProps & ResettableProps<Schemas['ServiceDetail']>): JSX.Element {
   const { id } = props;
   const { protectThreshold, metadata, selector, service } = props.original;
   const form = useSettingsForm(props, {
+    load: () => loadDetail(id),
+    labels: { threshold: t.threshold, selector: t.selector },
     read: (detail) => ({
       threshold: String(detail.protectThreshold),
       selector: detail.selector.expression?.trim() ?? '',
@@ -23,10 +25,10 @@ function SettingsForm(props: SettingsFormProps): JSX.Element {
       selector: fieldText(form, 'selector').trim(),
       ...metadataFields(serviceMetadata(form)),
     }),
-    write: (fields, expectedVersion) =>
+    write: (fields, { version }) =>
       call('put', '/v3/admin/ns/service', {
         ...id,
-        expectedVersion,
+        expectedVersion: version ?? undefined,
         ephemeral: service.ephemeral,
         protectThreshold: Number(fields.threshold),
         metadata: metadataOf(fields),
@@ -48,5 +50,5 @@ function SettingsForm(props: SettingsFormProps): JSX.Element {
 }
 
 export function SettingsTab(props: ServiceProps): JSX.Element {
-  return <Resettable detail={props.detail}>{(form) => <SettingsForm {...props} {...form} />}</Resettable>;
+  return <Resettable stored={props.detail}>{(form) => <SettingsForm {...props} {...form} />}</Resettable>;
 }

@@ -1,4 +1,4 @@
-import type { Schemas } from '../../api/client';
+import { call, type Schemas } from '../../api/client';
 import { usePermission } from '../../api/session';
 import { address } from '../../lib/format';
 import { serviceOf } from '../../lib/links';
@@ -19,6 +19,10 @@ export interface ServiceProps {
 
 export function instanceKey({ ip, port, clusterName }: Pick<Instance, 'ip' | 'port' | 'clusterName'>): string {
   return `${address(ip, port)}/${clusterName}`;
+}
+
+export function loadDetail(id: ServiceId): Promise<Schemas['ServiceDetail']> {
+  return call('get', '/v3/admin/muster/services/detail', id);
 }
 
 export function useWritePermission(id: ServiceId): string | undefined {

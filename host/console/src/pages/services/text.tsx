@@ -140,10 +140,4 @@ export const t = {
   ),
   conflictChoice: tr('Save again to replace them with yours.', '再次保存将用你的值覆盖它们。'),
   loadStored: tr('Discard my changes', '放弃我的修改'),
-  fields: {
-    threshold: tr('Protection threshold', '保护阈值'),
-    selector: tr('Label selector', '标签选择器'),
-    checker: tr('Check', '检查'),
-    port: tr('Port to check', '检查端口'),
-  },
 };

@@ -20,7 +20,7 @@ import { NamespaceName } from '../../../ui/Namespace';
 import { type Column, Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
 import { t as checkText } from '../check/text';
-import { BindDialog } from './BindDialog';
+import { BindingDialog } from './BindingDialog';
 import { checkerText, scopeText } from './describe';
 import { t } from './text';
 
@@ -141,7 +141,7 @@ export function BindingsPage(): JSX.Element {
         </Async>
       </Card>
       {opened?.action === 'bind' ? (
-        <BindDialog binding={opened.binding} onClose={close} />
+        <BindingDialog binding={opened.binding} onClose={close} />
       ) : (
         opened && <ReversalDialog {...opened} onClose={close} />
       )}

@@ -1,174 +1,172 @@
-import { Undo2 } from 'lucide-preact';
-import type { JSX } from 'preact';
+import { Play, Undo2 } from 'lucide-preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call, type Schemas } from '../../../api/client';
-import { bindingsHref } from '../../../lib/links';
+import { call } from '../../../api/client';
+import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
-import { Checkbox, fieldText } from '../../../ui/Field';
 import { ManualLink } from '../../../ui/Manual';
 import { Notice } from '../../../ui/Notice';
-import { MetadataField } from '../MetadataField';
+import { common } from '../../../ui/text';
 import { parseMetadata } from '../metadata';
-import { useWritePermission } from '../service';
-import { type Fields, metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from '../useSettingsForm';
-import { CheckerFields, PortField } from './CheckerFields';
-import { SavedCheckWarnings } from './CheckWarnings';
-import { type CheckType, filled, storedValues } from './checkTypes';
+import type { ResettableProps } from '../Resettable';
+import type { Instance, ServiceId } from '../service';
+import { type Fields, metadataFields, useSettingsForm } from '../useSettingsForm';
+import { CheckerFields } from './CheckerFields';
+import { CheckOptions, ClusterOptions, usesClusterOptions } from './CheckOptions';
+import { CheckWarnings, SavedCheckWarnings } from './CheckWarnings';
+import { Comparison, needsForce } from './Comparison';
+import { checkerOf, clusterRequest, storedFields } from './checkFields';
+import { MASKED, storedValues, useCheckTypes } from './checkTypes';
+import { destination, type EffectiveCheck, isCopy } from './effectiveCheck';
 import { keepService } from './keepService';
+import { changesOf, FIELD_LABELS, SaveSummary } from './SaveSummary';
 import { type Test, TestCheck } from './TestCheck';
-import { splitTiming } from './TimingFields';
 import { t } from './text';
-import { useChecker } from './useChecker';
+import { needsLook, useComparison } from './useComparison';
+import { useDraft } from './useDraft';
 
-interface Props extends SettingsFormProps {
-  cluster: Schemas['ServiceCluster'];
-  types: CheckType[];
+interface Props extends ResettableProps<EffectiveCheck> {
+  /** Reads the check again. */
+  load: () => Promise<EffectiveCheck>;
+  /** The permission that the user lacks to save it. */
+  missing?: string;
+  /** The service cluster on whose page the form is. */
+  subject?: ServiceId & { clusterName: string };
+  /** The instances of `subject`. */
+  instances?: Instance[];
+  onUndo?: () => Promise<unknown>;
+  onCancel?: () => void;
+  /** Shown above the fields. */
+  children?: ComponentChildren;
 }
 
-export const NEW_CLUSTER: Schemas['ServiceCluster'] = {
-  name: 'DEFAULT',
-  instances: 0,
-  checked: false,
-  probesBatches: false,
-  undoable: false,
-  healthChecker: { type: 'TCP' },
-  source: { kind: 'default' },
-  checkPort: 80,
-  useInstancePort: true,
-  metadata: {},
-};
-
-const BATCHES = 'muster.check.batches';
-const HIDE_FAILING = 'muster.check.hide-failing';
-
-function checkerJson(type: string, values: Record<string, string>): string {
-  return JSON.stringify({ type, ...filled(values) });
+/** Returns the settings that a save would lose. The node restores a masked value only where it is stored. */
+function maskedSettings(check: EffectiveCheck, fields: Fields): string[] {
+  const settings = Object.entries(storedValues(checkerOf(fields)));
+  return isCopy(check) ? settings.filter(([, value]) => value === MASKED).map(([key]) => key) : [];
 }
 
-function storedFields(cluster: Schemas['ServiceCluster']): Fields {
-  const checker = checkerJson(cluster.healthChecker.type, storedValues(cluster.healthChecker));
-  return {
-    checker,
-    port: cluster.useInstancePort ? '' : String(cluster.checkPort),
-    ...metadataFields(cluster.metadata),
-  };
+function rejectMasked(check: EffectiveCheck, fields: Fields): void {
+  const masked = maskedSettings(check, fields);
+  if (masked.length > 0) throw new Error(t.notCopied(masked));
 }
 
+/** Edits the check of a service cluster or of a binding. */
 export function CheckForm(props: Props): JSX.Element {
-  const { id, detail, types } = props;
-  const clusterIn = ({ clusters }: Schemas['ServiceDetail']): Schemas['ServiceCluster'] =>
-    clusters.find(({ name }) => name === props.cluster.name) ?? { ...NEW_CLUSTER, name: props.cluster.name };
-  const cluster = clusterIn(props.original);
-  const [usesOwnPort, setUsesOwnPort] = useState(cluster.useInstancePort);
-  const [port, setPort] = useState(String(cluster.checkPort));
-  const [tested, setTested] = useState<{ input: string; tests?: Test[] }>();
-  const [storedTiming, { [BATCHES]: storedBatches, [HIDE_FAILING]: storedHiding, ...metadata }] = splitTiming(
-    cluster.metadata,
-  );
-  const checker = useChecker(cluster.healthChecker, storedTiming);
-  // A check of an earlier release skips batches, and saving it would end that unless the form says so.
-  const skipsBatches = detail.service.ephemeral && cluster.checked && !cluster.probesBatches;
-  const [batches, setBatches] = useState(storedBatches ?? (skipsBatches ? 'false' : ''));
-  const [hiding, setHiding] = useState(storedHiding ?? '');
-  const missing = useWritePermission(id);
-
-  const { source } = props.cluster;
-  const { type, values, timing } = checker;
-  const target = { ...id, clusterName: cluster.name };
-  const entered = {
-    checker: checkerJson(type, values),
-    port: usesOwnPort ? '' : port,
-    ...metadataFields(filled({ ...timing, [BATCHES]: batches, [HIDE_FAILING]: type === 'NONE' ? '' : hiding })),
-  };
-  const request = (fields: Fields) => ({
-    ...target,
-    healthChecker: fields.checker ?? '',
-    checkPort: Number(fields.port || cluster.checkPort),
-    useInstancePort4Check: !fields.port,
-    metadata: metadataOf(fields),
-  });
-  const form = useSettingsForm(props, {
-    read: (stored) => storedFields(clusterIn(stored)),
-    entered: (form) => ({ ...metadataFields(parseMetadata(fieldText(form, 'metadata'))), ...entered }),
-    write: (fields, expectedVersion) =>
-      call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }).then(() => keepService(id)),
-  });
-  const undo = (): Promise<void> => call('post', '/v3/admin/muster/check/undo', target).then(() => keepService(id));
+  const { original: check, missing, subject, instances = [], onUndo, onCancel } = props;
+  const draft = useDraft(check);
+  const { metadata = '', ...fields } = draft.fields;
+  const types = useCheckTypes({ ...subject, readiness: !!fields.readiness });
   // A result holds only for the check that was tested, even if it arrives after an edit.
-  const input = JSON.stringify(entered);
+  const input = JSON.stringify([destination(check), fields]);
+  const [tested, setTested] = useState<{ input: string; tests?: Test[] }>();
   const tests = tested?.input === input ? tested.tests : undefined;
-  const instances = detail.instances.filter(
-    ({ clusterName, origin }) => clusterName === cluster.name && origin?.kind !== 'copied',
-  );
-  const usesOptions = batches === 'false' || hiding === 'true' || Object.keys(metadata).length > 0;
-  const options = (
-    <>
-      {detail.service.ephemeral && (
-        <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
-      )}
-      {type !== 'NONE' && (
-        <Checkbox
-          label={t.hideFailing}
-          checked={hiding === 'true'}
-          onChange={(isOn) => setHiding(isOn ? 'true' : '')}
-        />
-      )}
-      <MetadataField metadata={metadata} />
-    </>
-  );
+  const { result, compare, bind } = useComparison(input);
+
+  async function write(merged: Fields, latest: EffectiveCheck): Promise<unknown> {
+    if (destination(latest) !== destination(check)) throw new Error(t.moved);
+    rejectMasked(latest, merged);
+    if (latest.kind === 'binding') return bind(latest, merged);
+    const expectedVersion = latest.detail.version ?? undefined;
+    await call('put', '/v3/admin/ns/cluster', { ...clusterRequest(latest, merged), expectedVersion });
+    return keepService(latest.id);
+  }
+  async function test(): Promise<void> {
+    const latest = await props.load();
+    if (latest.kind !== 'binding') throw new Error(t.moved);
+    rejectMasked(latest, fields);
+    await compare(latest, fields);
+  }
+  const form = useSettingsForm(props, {
+    load: props.load,
+    labels: FIELD_LABELS,
+    read: storedFields,
+    entered: () => ({ ...metadataFields(parseMetadata(metadata)), ...fields }),
+    write,
+  });
+
+  const plugin = types.data?.find(({ name }) => name === draft.type);
+  const secrets = plugin?.settings.filter(({ kind }) => kind === 'secret').map(({ key }) => key);
+  const changes = changesOf(draft, secrets);
+  const masked = missing ? [] : maskedSettings(check, fields);
+  const own = check.kind === 'cluster' ? check : undefined;
+  const bound = check.kind === 'binding' ? check : undefined;
+  const isContested = !!result && !!bound && needsLook(result, bound);
+  const save = own && own.detail.clusters.length > 1 ? t.saveFor(own.cluster.name) : t.save;
   return (
-    <div class="columns main-and-side check">
+    <>
       <form ref={form.ref} class="stack" onSubmit={form.submit}>
-        {detail.service.ephemeral && !props.cluster.checked && <Notice tone="accent">{t.notChecked}</Notice>}
-        {source.kind === 'named' && <Notice tone="accent">{t.named(source.name ?? '')}</Notice>}
-        {source.kind === 'binding' && (
-          <Notice tone="accent" action={<a href={bindingsHref(id.namespaceId)}>{t.showBindings}</a>}>
-            {t.bound(source.rule ?? '')}
-          </Notice>
+        {props.children}
+        <Async query={types}>
+          {(types) => (
+            <CheckerFields
+              types={types}
+              draft={draft}
+              errors={tests?.[0]?.errors ?? masked.map((key) => ({ key, message: t.enterAgain }))}
+              timingHint={subject ? t.timingHint : t.timingHintOfScope}
+              more={own && { fields: <ClusterOptions check={own} draft={draft} />, isUsed: usesClusterOptions(draft) }}
+            >
+              <CheckOptions check={check} draft={draft} />
+            </CheckerFields>
+          )}
+        </Async>
+        {subject && (
+          <div>
+            <ManualLink page={draft.type === 'SCRIPT' ? 'scripts' : 'healthChecks'} />
+          </div>
         )}
-        <CheckerFields
-          types={types}
-          checker={checker}
-          errors={tests?.[0]?.errors}
-          more={{ fields: options, isUsed: usesOptions }}
-        >
-          <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
-          {!usesOwnPort && <PortField value={port} onInput={setPort} required />}
-        </CheckerFields>
-        <div>
-          <ManualLink page={type === 'SCRIPT' ? 'recipes' : 'healthChecks'} />
-        </div>
+        <CheckWarnings warnings={result?.warnings} />
+        {result?.exists && !bound?.binding && <Notice tone="warning">{t.replaces}</Notice>}
+        {result && <Comparison result={result} isExemption={draft.type === 'NONE'} />}
         <div class="stack form-actions">
-          {source.kind === 'api' && cluster.healthChecker.type === 'SCRIPT' && !missing && (
-            <SavedCheckWarnings check={{ ...target, healthChecker: JSON.stringify(cluster.healthChecker) }} />
+          {own?.cluster.source.kind === 'api' && own.cluster.healthChecker.type === 'SCRIPT' && !missing && (
+            <SavedCheckWarnings
+              check={{
+                ...own.id,
+                clusterName: own.cluster.name,
+                healthChecker: JSON.stringify(own.cluster.healthChecker),
+              }}
+            />
           )}
           {form.notices}
+          {!missing && <SaveSummary check={check} changes={changes} />}
           <div class="row">
-            <Button submit variant="primary" missing={missing} disabled={form.isPending}>
-              {detail.clusters.length > 1 ? t.saveFor(cluster.name) : t.save}
+            <Button
+              submit
+              variant={result && needsForce(result) ? 'danger' : 'primary'}
+              missing={missing}
+              disabled={form.isPending || (!!bound?.binding && changes.length === 0)}
+            >
+              {isContested ? t.force : save}
             </Button>
-            {props.cluster.undoable && (
+            {bound && (
+              <Button icon={Play} missing={missing} disabled={form.isPending} onClick={() => form.run(test)}>
+                {t.test}
+              </Button>
+            )}
+            {onUndo && (
               <Button
                 icon={Undo2}
                 missing={missing}
                 disabled={form.isPending}
-                onClick={() => form.replace(undo, t.restored)}
+                onClick={() => form.replace(onUndo, t.restored)}
               >
                 {t.restore}
               </Button>
             )}
+            {onCancel && <Button onClick={onCancel}>{common.cancel}</Button>}
           </div>
         </div>
       </form>
-      {type !== 'NONE' && (
+      {own && draft.type !== 'NONE' && (
         <TestCheck
-          check={request(entered)}
+          check={clusterRequest(own, fields)}
           instances={instances}
           missing={missing}
           tests={tests}
           onTests={(tests) => setTested({ input, tests })}
         />
       )}
-    </div>
+    </>
   );
 }

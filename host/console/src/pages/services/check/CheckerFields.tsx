@@ -1,4 +1,4 @@
-import type { ComponentChildren, ComponentProps, JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { Field } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
 import { Summary } from '../../../ui/Summary';
@@ -8,7 +8,7 @@ import { MoreSettings } from './MoreSettings';
 import { SettingField } from './SettingField';
 import { TimingFields } from './TimingFields';
 import { t } from './text';
-import type { Checker } from './useChecker';
+import type { Draft } from './useDraft';
 
 /** The settings that most checks of a bundled type need. Of another type, all settings are shown. */
 const MAIN_SETTINGS = new Map([
@@ -24,9 +24,9 @@ const MAIN_SETTINGS = new Map([
 
 interface Props {
   types: CheckType[];
-  checker: Checker;
+  draft: Draft;
   errors?: { key: string; message: string }[];
-  timingHint?: string;
+  timingHint: string;
   /** Fields that are folded with the plugin's other settings, unless one is in use. */
   more?: { fields: ComponentChildren; isUsed: boolean };
   /** Shown below the timing, unless the type is `NONE`. */
@@ -34,8 +34,8 @@ interface Props {
 }
 
 /** The type of a check, the settings of its plugin, and its timing. */
-export function CheckerFields({ types, checker, errors, timingHint, more, children }: Props): JSX.Element {
-  const { type, saved, values } = checker;
+export function CheckerFields({ types, draft, errors, timingHint, more, children }: Props): JSX.Element {
+  const { type, saved, settings: values } = draft;
   const plugin = types.find(({ name }) => name === type);
   const usesTls = !['false', 'off', 'disabled'].includes(
     values.tls || (plugin?.settings.find(({ key }) => key === 'tls')?.default ?? ''),
@@ -56,10 +56,10 @@ export function CheckerFields({ types, checker, errors, timingHint, more, childr
           <SettingField
             key={`${type} ${setting.key}`}
             setting={setting}
-            translation={translated?.settings[setting.key]}
+            type={type}
             value={values[setting.key] ?? ''}
             error={errorOf(setting)}
-            onInput={(value) => checker.setValues({ ...values, [setting.key]: value })}
+            onInput={(value) => draft.setSettings({ ...values, [setting.key]: value })}
           />
         ))}
       </div>
@@ -75,17 +75,17 @@ export function CheckerFields({ types, checker, errors, timingHint, more, childr
         name="type"
         hint={plugin && <Summary text={translated?.summary ?? plugin.summary} />}
         value={type}
-        onInput={checker.setType}
+        onInput={draft.setType}
         choices={names.map((id) => ({ id, label: id === 'NONE' ? t.noCheck : id }))}
       />
       {isMainRestricted && restriction}
       {fields(settings.filter(isMain))}
       {type !== 'NONE' && (
         <TimingFields
-          timing={checker.timing}
+          fields={draft.fields}
           defaults={plugin?.defaultTiming}
           hint={timingHint}
-          onInput={checker.setTiming}
+          onInput={draft.setField}
         />
       )}
       {type !== 'NONE' && children}
@@ -98,8 +98,4 @@ export function CheckerFields({ types, checker, errors, timingHint, more, childr
       )}
     </>
   );
-}
-
-export function PortField(props: Omit<ComponentProps<typeof Field>, 'label' | 'name'>): JSX.Element {
-  return <Field label={t.port} name="port" type="number" min={1} max={65_535} {...props} />;
 }

@@ -3,13 +3,14 @@ import { label } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Summary } from '../../../ui/Summary';
 import { useLazy } from '../../configs/useLazy';
-import type { SettingText } from '../../plugins/bundledText';
+import { bundledText } from '../../plugins/bundledText';
 import type { Setting } from './checkTypes';
 import { t } from './text';
 
 interface Props {
+  /** The type of the check. */
+  type: string;
   setting: Setting;
-  translation?: SettingText;
   value: string;
   error: string | undefined;
   onInput: (value: string) => void;
@@ -23,9 +24,18 @@ function inWords(key: string): string {
   return words.join(' ').replace(/^./, (first) => first.toUpperCase());
 }
 
+export function settingLabel(type: string, key: string): string {
+  const [name] = bundledText('health-check', type)?.settings[key] ?? [];
+  return name ? `${name}（${key}）` : inWords(key);
+}
+
 const loadEditor = (): Promise<typeof import('./ScriptEditor')> => import('./ScriptEditor');
 
-function ScriptField({ label, hint, ...state }: Omit<Props, 'setting'> & { label: string; hint: string }): JSX.Element {
+function ScriptField({
+  label,
+  hint,
+  ...state
+}: Omit<Props, 'type' | 'setting'> & { label: string; hint: string }): JSX.Element {
   const module = useLazy(loadEditor);
   return (
     <fieldset class="field script">
@@ -39,13 +49,13 @@ function ScriptField({ label, hint, ...state }: Omit<Props, 'setting'> & { label
 /** The control for one setting of a plugin. An empty value stands for the default. */
 export function SettingField({
   setting: { key, kind, required, summary, ...setting },
-  translation,
+  type,
   ...state
 }: Props): JSX.Element {
-  const [name, hint] = translation ?? [undefined, summary];
+  const [, hint] = bundledText('health-check', type)?.settings[key] ?? [key, summary];
   const shared = {
     ...state,
-    label: name ? `${name}（${key}）` : inWords(key),
+    label: settingLabel(type, key),
     name: `setting-${key}`,
     required,
     hint: hint && <Summary text={hint} />,

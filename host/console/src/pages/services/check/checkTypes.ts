@@ -6,6 +6,9 @@ export type Setting = Schemas['PluginSetting'];
 export type CheckType = Schemas['CheckType'];
 export type Values = Record<string, string>;
 
+/** Stands for a value that the node does not return, such as a secret. */
+export const MASKED = '******';
+
 const ROUTE = '/v3/admin/muster/check/types';
 
 /** `subject` selects the rules from which the default timing comes. */
@@ -20,10 +23,10 @@ export function storedValues(checker: Schemas['HealthChecker']): Values {
 }
 
 /** Omits empty values, which stand for the defaults. */
-export function filled(values: Values): Values {
+export function filled(values: Partial<Values>): Values {
   return Object.fromEntries(
     Object.entries(values)
-      .filter(([, value]) => value !== '')
+      .filter((entry): entry is [string, string] => !!entry[1])
       .toSorted(),
   );
 }

@@ -1,4 +1,4 @@
-import { tr } from '../../../lib/i18n';
+import { counted, plural, tr } from '../../../lib/i18n';
 
 export const faultNames: Partial<Record<string, string>> = {
   'closed-port': tr('Closed port', '端口关闭'),
@@ -16,7 +16,6 @@ export const t = {
   cluster: tr('Cluster', '集群'),
   type: tr('Check', '检查类型'),
   noCheck: tr('NONE: do not check', 'NONE：不检查'),
-  ownPort: tr('Check each instance at its own port', '使用实例自己的端口'),
   port: tr('Port to check', '检查端口'),
   byDefault: tr(
     (value: string) => `Default${value && ` (${value})`}`,
@@ -25,15 +24,6 @@ export const t = {
   notChecked: tr(
     'These instances are ephemeral, and are not checked until you save a check.',
     '这些是临时实例，保存健康检查之后才会被检查。',
-  ),
-  named: tr(
-    (name: string) => `This is the check ${name} from the node’s settings file. Saving overrides it for this cluster.`,
-    (name) => `这是节点设置文件中的检查 ${name}。保存后将对此集群覆盖它。`,
-  ),
-  bound: tr(
-    (scope: string) =>
-      `The check comes from the binding ${scope}, whose settings are not shown here. Saving overrides it for this cluster.`,
-    (scope) => `此检查来自绑定 ${scope}，这里不显示它的设置。保存后将对此集群覆盖它。`,
   ),
   showBindings: tr('Show bindings', '查看绑定'),
   forbidden: tr(
@@ -118,4 +108,111 @@ export const t = {
     'An empty field uses the value shown, from the node’s settings.',
     '留空则使用所显示的值，它来自节点的设置。',
   ),
+  timingHintOfScope: tr(
+    'An empty field uses the value shown. A rule in the node’s settings may give some services another.',
+    '留空则使用所显示的值。节点设置中的规则可能为部分服务指定其他值。',
+  ),
+  ownPort: tr('That of the instance', '实例自己的端口'),
+  portKey: tr('Port from the metadata key', '从元数据键读取端口'),
+  portKeyHint: tr(
+    'Such as management.port, for the instances that have it.',
+    '例如 management.port，仅对带有该键的实例生效。',
+  ),
+  allowEmpty: tr(
+    'Hide failing instances even if none of their service passes',
+    '即使服务中没有实例通过检查，也摘除失败的实例',
+  ),
+  readiness: tr('Hold new instances back until their first pass', '新实例首次通过检查后才下发'),
+  thresholdHint: tr('From 0 to 1, for services without their own.', '0 到 1，用于未单独设置阈值的服务。'),
+  replaces: tr('This replaces the binding that the scope already has.', '此范围已有绑定，将被替换。'),
+  named: tr(
+    (name: string) => `This is the check ${name} from the node’s settings file.`,
+    (name) => `这是节点设置文件中的检查 ${name}。`,
+  ),
+  bound: tr(
+    (scope: string) => `This check comes from the binding “${scope}”.`,
+    (scope) => `此检查来自绑定“${scope}”。`,
+  ),
+  force: tr('Save anyway', '仍然保存'),
+  moved: tr(
+    'A binding or the service’s own check was added or removed meanwhile. Reload the page.',
+    '在此期间，绑定或服务自己的检查被添加或移除了。请刷新页面。',
+  ),
+  enterAgain: tr(
+    'This value is hidden, so it cannot be copied to the new binding. Enter it again.',
+    '此值已隐藏，无法复制到新的绑定。请重新输入。',
+  ),
+  notCopied: tr(
+    (keys: string[]) => `Enter the hidden settings again first: ${keys.join(', ')}. Nothing was saved.`,
+    (keys) => `请先重新输入已隐藏的设置：${keys.join('、')}。未保存任何内容。`,
+  ),
+  summary: tr('What a save changes', '保存后的变化'),
+  savesNewBinding: tr(
+    'Saving binds the check to this scope. It probes the instances first, for up to 20 s.',
+    '保存会将检查绑定到此范围。保存前会先检查各实例（最长 20 秒）。',
+  ),
+  savesBinding: tr(
+    (scope: string) => `Saving changes the binding “${scope}”.`,
+    (scope) => `保存会修改绑定“${scope}”。`,
+  ),
+  savesCopy: tr(
+    (scope: string) =>
+      `Saving creates the binding “${scope}”, and keeps the settings that you did not change. Later changes of the wider binding will not apply to it.`,
+    (scope) => `保存会创建绑定“${scope}”，并保留你未修改的设置。之后对原绑定的修改不再对它生效。`,
+  ),
+  savesOwn: tr(
+    (cluster: string) => `Saving changes the check of cluster ${cluster}.`,
+    (cluster) => `保存会修改集群 ${cluster} 的检查。`,
+  ),
+  savesFirst: tr(
+    (cluster: string) => `Saving gives cluster ${cluster} its own check, which takes precedence over bindings.`,
+    (cluster) => `保存会为集群 ${cluster} 设置自己的检查，它优先于绑定。`,
+  ),
+  savesOverNamed: tr(
+    (cluster: string, name: string) =>
+      `Saving replaces the check ${name} for cluster ${cluster}. Its settings are not shown here, and are not kept.`,
+    (cluster, name) => `保存会为集群 ${cluster} 替换检查 ${name}。它的设置不在此显示，也不会保留。`,
+  ),
+  change: tr(
+    (label: string, before: string, after: string) => `${label}: ${before} → ${after}`,
+    (label, before, after) => `${label}：${before} → ${after}`,
+  ),
+  replaced: tr(
+    (label: string) => `${label}: new value`,
+    (label) => `${label}：新的值`,
+  ),
+  cleared: tr(
+    (label: string) => `${label}: removed`,
+    (label) => `${label}：已移除`,
+  ),
+  otherDefaults: tr('The default interval and timeout change too', '默认的检查间隔和超时也会改变'),
+  on: tr('On', '开'),
+  off: tr('Off', '关'),
+};
+
+export const comparison = {
+  wouldFail: tr(
+    (count: number) => `${plural(count, 'healthy instance')} would fail.`,
+    (count) => `${count} 个健康实例将检查失败。`,
+  ),
+  passing: tr(
+    (passing: number, covered: number) => `${passing} of ${plural(covered, 'instance')} passed.`,
+    (passing, covered) => `${covered} 个实例中有 ${passing} 个通过。`,
+  ),
+  exempted: tr(
+    (count: number) => `${plural(count, 'instance')} would not be checked.`,
+    (count) => `${count} 个实例将不被检查。`,
+  ),
+  coversNothing: tr(
+    'The binding covers no instance now, so its check was not tried.',
+    '此绑定目前不覆盖任何实例，因此未执行检查。',
+  ),
+  changes: tr('Changes', '变化'),
+  more: counted('more services are not listed.', '服务未列出。'),
+  failing: counted('would fail', '将失败'),
+  recovering: counted('would recover', '将恢复'),
+  inconclusive: counted('without a verdict', '没有结论'),
+  notProbed: counted('not probed in time', '未能及时检查'),
+  copied: counted('copied from another registry, and not checked', '复制自其他注册中心，不会被检查'),
+  overridden: counted('with another check', '使用其他检查'),
 };

@@ -10,8 +10,19 @@ import { t } from './text';
 
 export type Change = 'enable' | 'disable' | 'remove' | 'markHealthy' | 'markUnhealthy';
 
-function apply(change: Change, id: ServiceId, { ip, port, clusterName, ephemeral }: Instance): Promise<unknown> {
+/** Returns the keys of the instances that their clients registered as disabled. */
+async function registeredAsDisabled(id: ServiceId): Promise<Set<string>> {
+  const state = await call('get', '/v3/admin/muster/service-state', { ...id, overrides: true, consistency: 'strong' });
+  return new Set(state?.instances.filter((instance) => !(instance.registered ?? instance).enabled).map(instanceKey));
+}
+
+function apply(change: Change, id: ServiceId, instance: Instance, needsOverride: boolean): Promise<unknown> {
+  const { ip, port, clusterName, ephemeral } = instance;
   const target = { ...id, ip, port, clusterName };
+  // An override that enables the instance would keep its client from disabling it during a shutdown.
+  if (change === 'enable' && !needsOverride) {
+    return call('delete', '/v3/admin/muster/overrides', { ...target, fields: 'enabled' });
+  }
   if (change === 'remove') return call('delete', '/v3/admin/ns/instance', { ...target, ephemeral });
   if (change === 'enable' || change === 'disable') {
     return call('put', '/v3/admin/ns/instance/partial', { ...target, ephemeral, enabled: change === 'enable' });
@@ -39,9 +50,10 @@ interface Props extends ServiceProps {
 export function ChangeInstances({ id, detail, change, instances, onClose }: Props): JSX.Element {
   const [progress, setProgress] = useState(0);
   async function submit(): Promise<void> {
+    const disabled = change === 'enable' ? await registeredAsDisabled(id) : new Set();
     // After a failure, this continues with the instance that failed.
     for (const [done, instance] of [...instances.entries()].slice(progress)) {
-      await apply(change, id, instance).catch((error: Error) => {
+      await apply(change, id, instance, disabled.has(instanceKey(instance))).catch((error: Error) => {
         throw done > 0 ? new Error(t.failedAfter(done, instances.length, errorText(error))) : error;
       });
       setProgress(done + 1);

@@ -1,1 +1,0 @@
-import{Xt as e,hn as t,jn as n}from"./index-CLE9K-Qq.js";function r({label:r}){let[i,a]=t(`q`);return n(`label`,{class:`filter`,children:[n(e,{}),n(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),n(`kbd`,{children:`/`})]})}export{r as t};

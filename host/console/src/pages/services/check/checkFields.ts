@@ -1,0 +1,66 @@
+// Converts between the fields of the check form and the node's two representations of a check.
+import type { Input, Schemas } from '../../../api/client';
+import { type Fields, metadataField, metadataFields, metadataOf } from '../useSettingsForm';
+import { filled, storedValues, type Values } from './checkTypes';
+import type { ClusterCheck, EffectiveCheck } from './effectiveCheck';
+import { TIMING } from './TimingFields';
+
+export const BATCHES: string = metadataField('muster.check.batches');
+export const HIDE_FAILING: string = metadataField('muster.check.hide-failing');
+
+type Definition = Partial<Schemas['CheckDefinition']> & Pick<Schemas['CheckDefinition'], 'healthChecker'>;
+
+const NEW_BINDING: Definition = { healthChecker: { type: 'HTTP' }, readiness: true };
+
+/** The type and its settings are one field, because settings cannot be merged with those of another type. */
+export function checkerField(type: string, values: Values): string {
+  return JSON.stringify({ type, ...filled(values) });
+}
+
+export function checkerOf({ checker = '' }: Fields): Schemas['HealthChecker'] {
+  return JSON.parse(checker);
+}
+
+export function storedFields(check: EffectiveCheck): Fields {
+  if (check.kind === 'cluster') {
+    const { healthChecker, useInstancePort, checkPort, metadata } = check.cluster;
+    return {
+      checker: checkerField(healthChecker.type, storedValues(healthChecker)),
+      ...filled({ port: useInstancePort ? '' : String(checkPort) }),
+      ...metadataFields(metadata),
+    };
+  }
+  const bound = check.binding?.check ?? NEW_BINDING;
+  return filled({
+    checker: checkerField(bound.healthChecker.type, storedValues(bound.healthChecker)),
+    port: String(bound.port ?? ''),
+    portKey: bound.portKey ?? '',
+    threshold: String(bound.protectThreshold ?? ''),
+    readiness: bound.readiness ? 'true' : '',
+    allowEmpty: bound.allowEmpty ? 'true' : '',
+    ...Object.fromEntries(TIMING.map(({ field, property }) => [field, String(bound[property] ?? '')])),
+  });
+}
+
+export function clusterRequest({ id, cluster }: ClusterCheck, fields: Fields): Input<'/v3/admin/ns/cluster', 'put'> {
+  return {
+    ...id,
+    clusterName: cluster.name,
+    healthChecker: fields.checker ?? '',
+    checkPort: Number(fields.port || cluster.checkPort),
+    useInstancePort4Check: !fields.port,
+    metadata: metadataOf(fields),
+  };
+}
+
+export function bindingDefinition(fields: Fields): Definition {
+  return {
+    healthChecker: checkerOf(fields),
+    ...Object.fromEntries(TIMING.map(({ field, property }) => [property, Number(fields[field]) || null])),
+    port: Number(fields.port) || null,
+    portKey: fields.portKey?.trim() || null,
+    allowEmpty: !!fields.allowEmpty,
+    readiness: !!fields.readiness || undefined,
+    protectThreshold: Number(fields.threshold) || undefined,
+  };
+}
