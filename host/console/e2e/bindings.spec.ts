@@ -191,17 +191,21 @@ test.describe('an administrator', () => {
     await open(page, view);
     await expect(page.getByLabel('Path', { exact: true })).toHaveValue('/all');
 
-    const instance = { ...service, ip: '127.9.2.1', port: 9 };
-    await api('POST', '/v3/admin/ns/instance', {
-      ...instance,
+    const web = {
+      ...service,
       clusterName: 'a',
+      ip: '127.9.2.1',
+      port: 9,
       metadata: metadata.replace('provider', 'web'),
-    });
-    await api('POST', '/v3/admin/ns/instance', { ...instance, clusterName: 'b', metadata });
+    };
+    const provider = { ...web, clusterName: 'b', ip: '127.9.2.2', metadata };
+    for (const instance of [web, provider]) await api('POST', '/v3/admin/ns/instance', instance);
+    await expect(page.getByRole('main')).toContainText('2 clusters');
+    await page.reload();
     await expect(page.getByRole('region', { name: 'What a save changes' })).toContainText(
       `Saving creates the binding “${name} · orders · Group DEFAULT_GROUP · Cluster a”`,
     );
-    for (const clusterName of ['a', 'b']) await api('DELETE', '/v3/admin/ns/instance', { ...instance, clusterName });
+    for (const instance of [web, provider]) await api('DELETE', '/v3/admin/ns/instance', instance);
   });
 
   test('enters a secret again for a copy of its binding, which then keeps it', async ({ page, api }) => {
