@@ -16,7 +16,8 @@ use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
 use muster_core::events::{
-    Event, EventKind, HealthHistory, HealthState, ServiceTracker, ServiceUpdate, SharedLapses,
+    Event, EventKind, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate, SharedLapses,
+    Subject,
 };
 use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::RolloutHandle;
@@ -300,10 +301,23 @@ impl Observer {
         let now = self.date();
         for (service, update) in updates.into_iter().filter(|(_, update)| is_observed(update)) {
             let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
-            let events =
+            let mut events =
                 self.services.observe(now, (&service, &update), reason, &mut self.events.history_mut());
+            if update.snapshot.is_none() {
+                mark_removal(&mut events);
+            }
             self.events.publish(events);
             tokio::task::consume_budget().await;
+        }
+    }
+}
+
+/// Gives the `service.changed` event of a deleted or expired service the code `removed`, which distinguishes
+/// it from a change of the settings.
+fn mark_removal(events: &mut [Event]) {
+    for event in events.iter_mut().filter(|event| event.kind == EventKind::ServiceChanged) {
+        if let Subject::Service { reason, .. } = &mut event.subject {
+            *reason = Some(Reason::new("removed", ""));
         }
     }
 }
