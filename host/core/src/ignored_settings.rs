@@ -46,13 +46,14 @@ impl CheckerSettings {
     fn header_warnings(&self) -> Vec<String> {
         let mut entries = self.text("headers").split('|').map(str::trim).filter(|entry| !entry.is_empty());
         let pairs = entries.clone().filter_map(|entry| entry.split_once(':'));
+        let has_bare_colon = |value: &str| value.replace(r"\:", "").contains(':');
         let skipped: Vec<_> =
-            pairs.filter(|(_, value)| value.contains(':')).map(|(name, _)| name.trim()).collect();
+            pairs.filter(|(_, value)| has_bare_colon(value)).map(|(name, _)| name.trim()).collect();
         let mut warnings = Vec::new();
-        if let Some(first) = skipped.first() {
+        if !skipped.is_empty() {
             warnings.push(format!(
-                "HTTP does not send a header whose value has a colon: {}. Write \
-                 '{first}:{TOKEN_PLACEHOLDER}' and put the value in token, or use a SCRIPT check",
+                "HTTP does not send a header whose value has a colon: {}. Write each colon of the \
+                 value as \\:, as in 'Host:example.com\\:8080'",
                 skipped.join(", ")
             ));
         }
@@ -133,6 +134,7 @@ mod tests {
             "HTTP headers= expectedResponseCode=200 tls=false tls-verify=true certificate-warning-days=14",
             "HTTP expectedResponseCode=204 rule=expected token=a headers=Key:${secret.token}|",
             "TCP tls=true tls-ca=a tls-certificate=b tls-key=c",
+            r"HTTP headers=Host:a\:80",
             "MYSQL tls-verify=false",
             "OWN tls-ca=a expectedResponseCode=204",
         ] {

@@ -20,7 +20,7 @@ impl HealthCheck for Http {
             .setting(
                 Setting::text(
                     "headers",
-                    "request headers as name:value, separated by |; a value with a colon is not sent",
+                    r"request headers as name:value, separated by |; write a colon in a value as \:",
                 )
                 .default(""),
             )
@@ -118,7 +118,7 @@ const PATH_LENGTH_LIMIT: usize = 8 << 10;
 fn request_problem(settings: &Settings) -> Option<Problem> {
     let path = path_problem(settings.text("path")).map(|reason| Problem::new("path", reason));
     path.or_else(|| {
-        let is_valid = |(name, value): (&str, &str)| {
+        let is_valid = |(name, value): (&str, String)| {
             name.bytes().all(is_header_name_byte) && value.bytes().all(is_header_value_byte)
         };
         let reason = "must have names of letters, digits and -, and values of printable ASCII";
@@ -165,16 +165,18 @@ fn request(settings: &Settings) -> Request {
         body: settings.text("body").into(),
         ..Request::get(format!("{slash}{path}"))
     };
-    headers(settings.text("headers")).fold(request, |request, (name, value)| request.header(name, value))
+    headers(settings.text("headers")).fold(request, |request, (name, value)| request.header(name, &value))
 }
 
-/// Parses Nacos's `name:value|name:value` format. Skips entries without exactly one colon.
-fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
+/// Parses Nacos's `name:value|name:value` format. Like Nacos, skips entries without exactly one colon,
+/// but does not count one that is escaped as `\:`.
+fn headers(text: &str) -> impl Iterator<Item = (&str, String)> {
     text.split('|').filter_map(|entry| {
         let (name, value) = entry.split_once(':')?;
         let name = name.trim();
         let value = value.trim();
-        (!name.is_empty() && !value.contains(':')).then_some((name, value))
+        let has_bare_colon = value.split(r"\:").any(|part| part.contains(':'));
+        (!name.is_empty() && !has_bare_colon).then(|| (name, value.replace(r"\:", ":")))
     })
 }
 

@@ -99,9 +99,14 @@ fn token_placeholder_requires_a_token() {
 
 #[test]
 fn n030_header_without_exactly_one_colon_is_skipped() {
-    assert_eq!(headers("a:b|c:d").collect::<Vec<_>>(), [("a", "b"), ("c", "d")]);
-    assert_eq!(headers("a|b:c:d|:e|f:g|").collect::<Vec<_>>(), [("f", "g")]);
+    assert_eq!(headers("a:b|c:d").collect::<Vec<_>>(), [("a", "b".into()), ("c", "d".into())]);
+    assert_eq!(headers("a|b:c:d|:e|f:g|").collect::<Vec<_>>(), [("f", "g".into())]);
     assert_eq!(headers("").count(), 0);
+}
+
+#[test]
+fn escaped_colon_is_sent() {
+    assert_eq!(headers(r"Host:a\:80|b:c\:d:e").collect::<Vec<_>>(), [("Host", "a:80".into())]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
 
-const WARNING: &str = "has a colon: Host. Write 'Host:${secret.token}'";
+const WARNING: &str = r"has a colon: Host. Write each colon of the value as \:";
 
 #[test]
 fn header_with_a_colon_gets_a_warning_whose_advice_works() {
@@ -18,7 +18,7 @@ fn header_with_a_colon_gets_a_warning_whose_advice_works() {
     write(&node, "[[binding]]\ntype = 'HTTP'\nsettings = { headers = 'Host:shop.test:8101' }");
     prints(&node, 0, "apply services.toml --dry-run", WARNING);
 
-    let output = exits(&node, 0, "service check web HTTP headers=Host:${secret.token} token=shop.test:8101");
+    let output = exits(&node, 0, r"service check web HTTP headers=Host:shop.test\:8101");
     assert!(!output.contains("colon"), "{output}");
     let target = HttpTarget::open(200);
     exits(&node, 0, &format!("instance register web 127.0.0.1:{}", target.port));
