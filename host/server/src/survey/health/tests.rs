@@ -224,7 +224,7 @@ fn problems_of_the_raft_group_are_reported() {
         &["127.0.0.3:8848 is not a voter"],
     );
     let replaced = with(0, |raft| raft["members"][2]["id"] = 9.into());
-    assert_findings(&replaced, &["127.0.0.3:8848 is not a voter", "muster raft remove 9"]);
+    assert_findings(&replaced, &["127.0.0.3:8848 is not a voter", "former id 9 in the Raft group yet"]);
     let corrupt = health(|all| {
         all[2]["status"]["raft"]["corruption"] =
             json!({"what": "muster.redb is damaged", "remedy": "rebuild it"});

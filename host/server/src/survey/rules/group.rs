@@ -62,6 +62,10 @@ fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember)
         "other members are in contact with it: add it to this member's list, and check that its name \
          resolves correctly"
             .into()
+    } else if is_replaced {
+        let what = format!("the node at {address} has not replaced its former id {id} in the Raft group yet");
+        let advice = "wait until it has caught up; the leader then replaces the id";
+        return Problem::of_member(Code::MemberUnlisted, address, what, advice);
     } else if survey.quorum().available {
         format!("if it is permanently lost, remove it: muster raft remove {id}")
     } else {
