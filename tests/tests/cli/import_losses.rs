@@ -173,3 +173,24 @@ fn health_checks_that_are_off_only_in_the_source_keep_follow_from_catching_up() 
     node.put(remedy).has(200, "ok");
     import(&node, 0, &format!("{line} --apply"));
 }
+
+#[test]
+fn follow_names_what_only_muster_has() {
+    let (node, nacos, line) = set_up();
+    import(&node, 0, &format!("{line} --apply"));
+    node.post("/nacos/v1/cs/configs?dataId=deleted&group=G&content=a").has(200, "true");
+    node.post("/nacos/v1/ns/instance?serviceName=gone&ip=127.0.0.1&port=1&ephemeral=false").ok();
+    node.post("/nacos/v1/auth/users?username=former&password=a-long-password").has(200, "ok");
+    let follower = start(
+        &node,
+        &format!("{} --follow --allow-partial --interval 100ms", source(&node, &nacos, PASSWORD)),
+    );
+    let announcement = wait_for_line(&follower.log, "caught up", DEADLINE);
+    assert!(announcement.ends_with("; only on Muster: 3"), "{}", follower.log.text());
+    for item in
+        ["configuration public/G/deleted", "instance 127.0.0.1:1 of public/DEFAULT_GROUP/gone", "user former"]
+    {
+        wait_for_line(&follower.log, &format!("muster: {item} is only on Muster"), DEADLINE);
+    }
+    assert_eq!(content(&node, "dataId=deleted&group=G").as_deref(), Some("a"));
+}

@@ -31,6 +31,11 @@ impl Accounts {
     pub(super) fn new(bases: Option<BTreeSet<EntryId>>) -> Self {
         Self { bases }
     }
+
+    /// Returns the items that both sides have had, if they are known.
+    pub(super) const fn shared(&self) -> Option<&BTreeSet<EntryId>> {
+        self.bases.as_ref()
+    }
 }
 
 impl Follower<'_> {

@@ -41,6 +41,8 @@ struct ConfigLane {
     refused: BTreeMap<EntryId, String>,
     /// Versions that the source has, but that are not copied.
     losses: BTreeMap<EntryId, String>,
+    /// Whether the items that only Muster has are named.
+    has_named_leftovers: bool,
     round: usize,
     listing_time: Duration,
 }
@@ -107,6 +109,12 @@ impl Follower<'_> {
         }
         if let Some(link) = link {
             link.settle(lane.betas().next()).await?;
+        } else if !lane.has_named_leftovers {
+            self.name_leftover_configs(&listing).await?;
+            if let Some(shared) = lane.accounts.shared().filter(|_| self.selection.access) {
+                self.name_leftover_accounts(shared).await?;
+            }
+            lane.has_named_leftovers = true;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@
 mod accounts;
 mod configs;
 mod instances;
+mod leftovers;
 mod refill;
 mod services;
 mod status;

@@ -28,6 +28,9 @@ struct ServiceLane {
     previous: ServiceBases,
     /// The parts that Muster did not have as Nacos does, when they were last read back.
     differences: BTreeMap<ServiceName, Vec<String>>,
+    /// The services of Muster that have not been searched for instances that Nacos lacks. `None` until they
+    /// are listed.
+    unsearched: Option<BTreeSet<ServiceName>>,
     seeder: Seeder,
     cache: ServiceCache,
     refill: Refill,
@@ -42,6 +45,7 @@ impl Follower<'_> {
             previous: bases.clone().unwrap_or_default(),
             bases,
             differences: BTreeMap::new(),
+            unsearched: None,
             seeder: Seeder::new(self.is_two_way, self.interval),
             cache: ServiceCache::default(),
             refill: Refill::new(refill_time, self.follows_outage),
@@ -146,6 +150,17 @@ impl Follower<'_> {
             self.read_back(bases, lane.rounds, &mut lane.differences).await?;
         }
         written?;
+        if self.lease.is_none() && self.selection.naming && self.source.has_naming() {
+            let unsearched = match &mut lane.unsearched {
+                Some(names) => names,
+                None => lane.unsearched.insert(self.persistent_services().await?),
+            };
+            let is_readable = |name: &&ServiceName| self.is_followed(name) && !lane.cache.is_unreadable(name);
+            for name in Vec::from_iter(unsearched.iter().filter(is_readable).cloned()) {
+                self.name_leftover_instances(&name, bases.get(&name).or(lane.previous.get(&name))).await?;
+                unsearched.remove(&name);
+            }
+        }
         let (skipped, missed) = seeded?;
         skipped.into_iter().for_each(|skipped| self.leave_out(Lane::Services, skipped));
         missed.into_iter().for_each(|missed| self.list_difference(Lane::Services, missed.into()));

@@ -54,6 +54,8 @@ pub(crate) struct FollowStatus {
     pub(super) seeds: usize,
     /// The changes that were copied since the last announcement.
     pub(super) changes: u64,
+    /// The items that only Muster has, and that were named since the last announcement.
+    leftovers: usize,
     /// When each printed warning last occurred, so that it appears once.
     warnings: BTreeMap<String, Millis>,
     /// The items that the plan left out and no round tries again, by kind and name, and how many of them
@@ -87,6 +89,7 @@ impl FollowStatus {
             conflicts: 0,
             seeds: 0,
             changes: 0,
+            leftovers: 0,
             warnings: BTreeMap::new(),
             planned: lasting().map(|item| (name(item), item.to_string())).collect(),
             unaccepted: lasting().filter(|item| !is_accepted(item)).count(),
@@ -102,6 +105,12 @@ impl FollowStatus {
         if self.warnings.insert(warning, self.clock.now()).is_none() {
             eprint_line(&line);
         }
+    }
+
+    /// Names an item that only Muster has. It does not make the copy incomplete.
+    pub(super) fn add_leftover(&mut self, item: String) {
+        self.leftovers += usize::from(!self.warnings.contains_key(&item));
+        self.warn(item);
     }
 
     /// Adds an item to the running round, unless the plan lists it. Its text begins with its kind and name.
@@ -189,22 +198,27 @@ impl FollowStatus {
         let shortfall = self.shortfall(true);
         let verdict = Some(shortfall.is_none());
         let is_current = self.lanes.iter().all(|lane| lane.completed.is_some() && lane.failure.is_none());
-        if !is_current || (self.announced == verdict && self.changes == 0) {
+        if !is_current || (self.announced == verdict && self.changes == 0 && self.leftovers == 0) {
             return None;
         }
         let changes = std::mem::take(&mut self.changes);
         self.announced = verdict;
         self.has_finished_round = true;
-        Some(match (shortfall, is_text) {
-            (None, true) => format!("caught up; changes copied: {changes}"),
-            (Some(items), true) => format!("incomplete; changes copied: {changes}; left out: {items}"),
-            (None, false) => {
-                json!({ "event": "caught-up", "changes": changes, "twoWay": is_two_way }).to_string()
-            }
-            (Some(items), false) => {
-                json!({ "event": "incomplete", "changes": changes, "leftOut": items }).to_string()
-            }
-        })
+        let (mut text, mut event) = match shortfall {
+            None => (
+                format!("caught up; changes copied: {changes}"),
+                json!({ "event": "caught-up", "changes": changes, "twoWay": is_two_way }),
+            ),
+            Some(items) => (
+                format!("incomplete; changes copied: {changes}; left out: {items}"),
+                json!({ "event": "incomplete", "changes": changes, "leftOut": items }),
+            ),
+        };
+        if let leftovers @ 1.. = std::mem::take(&mut self.leftovers) {
+            text = format!("{text}; only on Muster: {leftovers}");
+            event["onlyOnMuster"] = json!(leftovers);
+        }
+        Some(if is_text { text } else { event.to_string() })
     }
 
     /// Returns the result of the command when it stops.
