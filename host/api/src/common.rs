@@ -107,3 +107,5 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub const FORCE_PARAMETER_HINT: &str = "send force=true";
 /// [`FORCE_PARAMETER_HINT`] for a route with a JSON body.
 pub const FORCE_FIELD_HINT: &str = "\"force\": true";
+/// The message of a response with status 503 after `http.request-timeout`.
+pub const REQUEST_TIMED_OUT: &str = "request timed out, try again later";

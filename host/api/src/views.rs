@@ -3,7 +3,7 @@
 //! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
 use crate::common::{MissingMember, ServiceParams, is_default};
-use crate::naming::{CheckSource, HealthChecker, InstanceOrigin, ServiceSelector};
+use crate::naming::{CheckSource, CheckState, HealthChecker, InstanceOrigin, ServiceSelector};
 use muster_core::access::LoginEnded;
 use muster_core::concern::Concern;
 use muster_core::incidents::CauseCount;
@@ -36,11 +36,25 @@ types! {
         /// Only services whose name or group contains this, in any case, or the `ip:port`, service cluster
         /// or a metadata value of a listed or lost instance.
         pub search: Option<String>,
+        /// Add `checks`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub checks: bool,
+    }
+
+    /// A check that is in effect in a service cluster.
+    pub struct ServiceCheck {
+        #[serde(flatten)]
+        pub service: ServiceName,
+        #[serde(flatten)]
+        pub check: CheckState,
     }
 
     pub struct ServiceSummaries {
         /// Sorted by namespace, group and name.
         pub services: Vec<ServiceSummary>,
+        /// The checks of these services that come from no binding. Only on request, and not before 0.8.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub checks: Option<Vec<ServiceCheck>>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub missing_members: Vec<MissingMember>,
     }

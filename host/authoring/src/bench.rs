@@ -4,7 +4,7 @@ use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node, valida
 use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
 use super::{Failure, load_one};
-use muster_command::arguments::parse_plugin_settings;
+use muster_command::arguments::PluginSettingsArgs;
 use muster_command::columns::with_header;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
@@ -19,9 +19,8 @@ use tokio::time::Instant;
 pub struct BenchArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// Plugin settings; missing required ones are generated
-    #[arg(long, value_name = "JSON", default_value = "{}")]
-    settings: String,
+    #[command(flatten)]
+    settings: PluginSettingsArgs,
     /// Number of calls per measurement
     #[arg(long, default_value_t = 1000)]
     calls: u32,
@@ -45,7 +44,7 @@ impl Measurement {
 }
 
 pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
-    let overrides = parse_plugin_settings(&bench.settings)?;
+    let overrides = bench.settings.parse()?;
     let (measurements, memory) = runtime()?.block_on(measure(bench, overrides))?;
     let micros = |line: &Measurement| [50, 99].map(|percent| line.quantile(percent).as_secs_f64() * 1e6);
     let to_json = |line: &Measurement| {

@@ -2,7 +2,7 @@
 
 use super::{Failure, backtrace, events, load_with_grants};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings};
+use muster_command::arguments::{PluginSettingsArgs, deadline, parse_host_port};
 use muster_command::exit;
 use muster_command::output::count;
 use muster_core::ServiceKey;
@@ -44,9 +44,8 @@ pub(crate) struct PluginCallArgs {
     /// Health check: the state of the previous probe, as an earlier run printed it
     #[arg(long, value_name = "TEXT", value_parser = state)]
     state: Option<Box<[u8]>>,
-    /// Plugin settings
-    #[arg(long, value_name = "JSON", default_value = "{}")]
-    settings: String,
+    #[command(flatten)]
+    settings: PluginSettingsArgs,
     /// Health check: file with the script of SCRIPT, for which the output shows what was sent and received
     #[arg(long, value_name = "FILE")]
     script: Option<PathBuf>,
@@ -55,7 +54,7 @@ pub(crate) struct PluginCallArgs {
     deadline: Option<Duration>,
     /// Settings file that provides [secrets] (as secret:NAME), [plugins.grants] and lookup.name-server
     ///
-    /// The member lookup that it selects also gets its [lookup.settings], unless you pass --settings.
+    /// The member lookup that it selects also gets its [lookup.settings], unless you pass settings.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Member lookup: directory of the files in its manifest [default: that of the settings file, or the
@@ -325,7 +324,7 @@ impl PluginCallArgs {
         secrets: &SecretStore,
         command: CallCommand,
     ) -> Result<plugin::Settings, Failure> {
-        let mut plugin_settings = parse_plugin_settings(&self.settings)?;
+        let mut plugin_settings = self.settings.parse()?;
         let is_configured_lookup = loaded.kind == PluginKind::MemberLookup && loaded.name() == lookup.kind;
         if plugin_settings.is_empty() && self.config.is_some() && is_configured_lookup {
             plugin_settings.clone_from(&lookup.settings);
@@ -341,7 +340,7 @@ impl PluginCallArgs {
         warnings.into_iter().for_each(muster_command::warn);
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-            return Err(Failure::usage(format!("--settings: {}", lines.join("; "))));
+            return Err(Failure::usage(format!("invalid settings: {}", lines.join("; "))));
         }
         // As on a node, only a health check needs a grant for its secrets.
         if loaded.kind == PluginKind::HealthCheck && self.config.is_some() && command == CallCommand::Run {

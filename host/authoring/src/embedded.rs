@@ -114,18 +114,14 @@ pub(super) const HEALTH_CHECK: RustTemplate = template!(
     "health-check",
     "muster plugin run dist/{{name}}.wasm --target 127.0.0.1:6379   # every host call, its time and cost"
 );
-pub(super) const MEMBER_LOOKUP: RustTemplate = template!(
-    "member-lookup",
-    "muster plugin run dist/{{name}}.wasm --settings '{\"url\":\"http://127.0.0.1:8080/members\"}'"
-);
+pub(super) const MEMBER_LOOKUP: RustTemplate =
+    template!("member-lookup", "muster plugin run dist/{{name}}.wasm url=http://127.0.0.1:8080/members");
 pub(super) const PUSH_FILTER: RustTemplate = template!(
     "push-filter",
     "muster plugin run dist/{{name}}.wasm --instances instances.json --label zone=a"
 );
-pub(super) const EVENT_HOOK: RustTemplate = template!(
-    "event-hook",
-    "muster plugin run dist/{{name}}.wasm --settings '{\"url\":\"http://127.0.0.1:8080/events\"}'"
-);
+pub(super) const EVENT_HOOK: RustTemplate =
+    template!("event-hook", "muster plugin run dist/{{name}}.wasm url=http://127.0.0.1:8080/events");
 pub(super) const CONFIG_VALIDATOR: RustTemplate = template!(
     "config-validator",
     "muster plugin check dist/{{name}}.wasm --content new.properties --previous old.properties   # its \

@@ -112,11 +112,14 @@ pub enum Command {
     Record(run::RecordArgs),
     /// Run the conformance checks: deadlines, memory, settings and secrets
     ///
-    /// Suitable for CI. Exits with 0 if all checks pass, and 1 otherwise.
+    /// Suitable for CI. Exits with 0 if all checks pass, and 1 otherwise. Required settings that you omit are
+    /// generated.
     Check(check::PluginCheckArgs),
     /// Fuzz a health check with mutations of a trace, looking for faults and wrong verdicts
     Fuzz(fuzz::FuzzArgs),
     /// Measure load time and call latency
+    ///
+    /// Required settings that you omit are generated.
     Bench(bench::BenchArgs),
     /// Replay traces; fails at the first step where the plugin diverges
     Replay(run::ReplayArgs),

@@ -2,7 +2,7 @@
 //!
 //! They are not global arguments of clap, which every command would accept, even one that ignores them.
 
-use crate::Cli;
+use crate::{Cli, help, suggestions};
 use clap::{Command, CommandFactory, FromArgMatches};
 use std::ffi::OsString;
 
@@ -17,15 +17,26 @@ const SHARED_OPTIONS: [(&str, Option<&str>); 5] = [
 
 /// Returns the definition of all commands.
 pub(crate) fn command() -> Command {
-    Cli::command().mut_subcommands(|child| {
-        if child.get_name() == "plugin" { crate::plugin::with_headings(child) } else { child }
-    })
+    help::with_groups(Cli::command(), false)
 }
 
 pub(crate) fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, clap::Error> {
-    let command = command();
-    let arguments = move_shared_options(&command, arguments);
-    Cli::from_arg_matches_mut(&mut command.try_get_matches_from(arguments)?)
+    let arguments = Vec::from_iter(arguments);
+    let wants_details = matches!(&arguments[..], [_, only] if only == "help");
+    let mut command = help::with_groups(Cli::command(), wants_details);
+    let arguments = move_shared_options(&command, arguments.into_iter());
+    let path = command_path(&command, &arguments);
+    let matches = command.try_get_matches_from_mut(arguments);
+    Cli::from_arg_matches_mut(&mut matches.map_err(|error| suggestions::improve(error, &command, &path))?)
+}
+
+/// Returns the names of the commands with which `arguments` begin, after that of the program.
+fn command_path(mut command: &Command, arguments: &[OsString]) -> String {
+    let names = arguments.iter().skip(1).map_while(|argument| {
+        command = command.find_subcommand(argument)?;
+        Some(command.get_name())
+    });
+    names.collect::<Vec<_>>().join(" ")
 }
 
 /// Moves the shared options behind the last name of the command.
@@ -93,12 +104,16 @@ mod tests {
     }
 
     #[test]
-    fn plugin_help_has_a_heading_for_each_audience() {
-        let help = parsed("plugin --help").unwrap_err();
-        let at = |text| help.find(text).unwrap();
-        assert!(
-            ["For operators", "  install ", "For authors", "  new ", "Options:"].map(at).is_sorted(),
-            "{help}"
-        );
+    fn first_mistakes_get_their_remedy() {
+        for (line, expected) in [
+            ("start", "subcommand exists: 'serve'"),
+            ("-n dev config publish a.yaml", "subcommand exists: 'set'"),
+            ("service check web HTTP --readiness", "`muster check bind TYPE --service NAME --readiness`"),
+            ("service check web HTTP --intervall 5s", "'--interval'"),
+            ("service check web --reset --rise 2", "cannot be used with"),
+        ] {
+            let message = parsed(line).unwrap_err();
+            assert!(message.contains(expected), "{line}: {message}");
+        }
     }
 }

@@ -8,6 +8,7 @@ mod documentation;
 mod durations;
 mod explain;
 mod health;
+mod help;
 mod incidents;
 mod init;
 mod invocation;
@@ -25,6 +26,7 @@ mod restore;
 mod scope;
 mod serve;
 mod status;
+mod suggestions;
 mod systemd;
 
 use clap::{Parser, Subcommand};
@@ -116,6 +118,8 @@ enum Command {
     /// Queries all members through one node. Prints a row per member, then any problems and how to fix them.
     /// LAG is the number of log entries that a member is behind; WRITES is whether it can register persistent
     /// instances. Exits with 0 if the cluster is healthy, and 1 if it is not or the node does not respond.
+    ///
+    /// After you start or restart a member, pass --wait. It reports its progress on standard error.
     Status(status::ClusterStatusArgs),
     /// Show what is down, since when, and what changed before
     ///
@@ -128,12 +132,12 @@ enum Command {
         #[command(subcommand)]
         command: explain::Command,
     },
-    /// List and watch services, and set their health checks
+    /// List and watch services, and set the health check of one
     Service {
         #[command(subcommand)]
         command: naming::service::Command,
     },
-    /// Bind a health check to all services of a scope
+    /// Bind a health check to a namespace or a pattern, and list all checks
     Check {
         #[command(subcommand)]
         command: naming::check::Command,
@@ -143,7 +147,7 @@ enum Command {
         #[command(subcommand)]
         command: naming::instance::Command,
     },
-    /// Make services, their checks, persistent instances and check bindings match a file
+    /// Make services, checks and persistent instances match a file
     ///
     /// Validates the file and its checks, then makes the changes one by one and stops at the first that
     /// fails. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
@@ -264,7 +268,7 @@ enum ProbeCommand {
     /// Probe a target once: `muster plugin run` for a health check
     ///
     /// Takes only the secrets from --config, and needs no grant for them.
-    /// Example: muster probe run MYSQL --target 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
+    /// Example: muster probe run MYSQL user=probe pwd=secret:db --target 10.0.0.7:3306 --config muster.toml
     Run(muster_authoring::ProbeRunArgs),
 }
 
@@ -363,7 +367,8 @@ mod tests {
                 }
             }
         }
-        let root = command();
+        let mut root = command();
+        root.build();
         for entry in std::fs::read_dir("..")
             .unwrap()
             .map(Result::unwrap)

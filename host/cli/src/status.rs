@@ -2,21 +2,30 @@
 
 use super::access::lockouts;
 use super::node_api::NodeClient;
-use super::{Failure, columns, exit, runtime};
+use super::{Failure, columns, eprint_line, exit, runtime};
+use crate::arguments::deadline;
 use crate::incidents::{describe_finding, down_services, headline, is_service_down};
+use crate::node_error::NodeError;
 use crate::output::OutputArgs;
 use muster_api::members::{
     ClusterHealth, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport, StatusResponse,
 };
 use muster_api::reasons::ErrorReason;
+use muster_base::escape;
 use muster_server::format_size;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Maximum number of lines in a list of warnings.
 const MAX_LISTED_WARNINGS: usize = 20;
 const MAX_HEADLINES: usize = 3;
+/// Pause between two queries of `--wait`.
+const WAIT_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time that a query of `--wait` gets. A node waits some seconds for the members that are down.
+const MIN_QUERY_TIME: Duration = Duration::from_secs(10);
 
 const HEADERS: [&str; 12] = [
     "MEMBER",
@@ -38,6 +47,9 @@ pub(super) struct ClusterStatusArgs {
     /// List the clients that requiring logins would lock out, even if the cluster has no administrator yet
     #[arg(long)]
     lockouts: bool,
+    /// Wait until the node responds and the cluster is healthy, for at most DURATION [default: 5m]
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "5m", value_parser = deadline)]
+    wait: Option<Duration>,
     #[command(flatten)]
     server: NodeClient,
     #[command(flatten)]
@@ -45,23 +57,73 @@ pub(super) struct ClusterStatusArgs {
 }
 
 pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
-    let request = GetStatus { problems: true, ..GetStatus::of_cluster() };
-    let response = match runtime()?.block_on(status.server.call(&request)) {
-        Err(failure) if failure.error.has_reason(&ErrorReason::Forbidden) => {
+    let result = runtime()?.block_on(async {
+        match status.wait {
+            Some(time_limit) => wait(status, time_limit).await,
+            None => query(status).await,
+        }
+    });
+    let health = match result {
+        Err(Failure::Request(failure)) if failure.error.has_reason(&ErrorReason::Forbidden) => {
             return Err(Failure::failed(format!(
                 "{failure}\nFor the state of the services that you may read, run `muster incidents`."
             )));
         }
-        response => response?,
-    };
-    let health = match response.data {
-        StatusResponse::Health(health) => health,
-        StatusResponse::Members(_) | StatusResponse::Node(_) => {
-            return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
-        }
+        result => result?,
     };
     status.output.show(&json!(health), &as_text(&health, status.lockouts))?;
     Ok(if health.well { exit::OK } else { exit::FAILED })
+}
+
+async fn query(status: &ClusterStatusArgs) -> Result<ClusterHealth, Failure> {
+    let request = GetStatus { problems: true, brief: status.output.is_table(), ..GetStatus::of_cluster() };
+    match status.server.call(&request).await?.data {
+        StatusResponse::Health(health) => Ok(health),
+        StatusResponse::Members(_) | StatusResponse::Node(_) => {
+            Err(Failure::failed("cannot parse the response; the node may run a newer release"))
+        }
+    }
+}
+
+/// Repeats the query until the cluster is healthy or the time is up, and returns its last result.
+async fn wait(status: &ClusterStatusArgs, time_limit: Duration) -> Result<ClusterHealth, Failure> {
+    let started = Instant::now();
+    let mut reported = String::new();
+    loop {
+        let query_time = time_limit.saturating_sub(started.elapsed()).max(MIN_QUERY_TIME);
+        let no_response = |_| Failure::failed(format!("{}: no response in time", status.server.url));
+        let result = timeout(query_time, query(status)).await.map_err(no_response)?;
+        // The text of a problem may have a number that changes with every query.
+        let (kind, reason) = match &result {
+            Ok(ClusterHealth { findings, .. }) if !findings.is_empty() => {
+                (findings[0].code.clone(), findings[0].what.clone())
+            }
+            Err(Failure::Request(failure)) if is_temporary(&failure.error) => {
+                (failure.to_string(), failure.to_string())
+            }
+            _ => return result,
+        };
+        if started.elapsed() >= time_limit {
+            return result;
+        }
+        if kind != reported {
+            eprint_line(&format!("muster: waiting: {}", escape::line(&reason)));
+            reported = kind;
+        }
+        sleep(WAIT_INTERVAL.min(time_limit.saturating_sub(started.elapsed()))).await;
+    }
+}
+
+/// Returns whether a node that is starting, or a proxy before it, can cause `error`.
+fn is_temporary(error: &NodeError) -> bool {
+    match error {
+        NodeError::Transport(muster_client::Error::InvalidUrl(_) | muster_client::Error::Handshake(_)) => {
+            false
+        }
+        NodeError::Transport(error) => !error.is_other_protocol(),
+        NodeError::Rejected { status, .. } => status.is_server_error(),
+        _ => false,
+    }
 }
 
 fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {

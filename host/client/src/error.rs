@@ -42,6 +42,12 @@ impl Error {
         !matches!(self, Self::InvalidUrl(_) | Self::Connect(_) | Self::Handshake(_) | Self::ConnectTimeout(_))
     }
 
+    /// Returns whether the server has sent something other than an HTTP/1 response.
+    pub fn is_other_protocol(&self) -> bool {
+        // An HTTP/2 server speaks first. hyper has no method to identify the error that results.
+        matches!(self, Self::InvalidResponse(_)) || self.to_string().contains("unexpected message")
+    }
+
     pub(crate) fn from_pool(error: &legacy::Error) -> Self {
         if error.connect_info().is_some() {
             return Self::from_connection(error);

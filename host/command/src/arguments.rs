@@ -4,7 +4,7 @@ use crate::Failure;
 use muster_core::plugin;
 use muster_settings::declaration::read_script;
 use muster_settings::parse_duration;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::time::Duration;
 
 pub fn deadline(text: &str) -> Result<Duration, String> {
@@ -36,16 +36,39 @@ pub fn script_setting(file: &str) -> std::io::Result<(String, String)> {
     Ok(("script".into(), read_script(file.as_ref())?))
 }
 
-/// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
-pub fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, Failure> {
-    let value: Value = serde_json::from_str(text)
-        .map_err(|error| Failure::usage(format!("--settings is not valid JSON: {error}")))?;
-    let Value::Object(object) = value else { return Err(Failure::usage("--settings must be a JSON object")) };
-    let flat = |value: Value| match value {
-        Value::String(text) => text,
-        other => other.to_string(),
-    };
-    Ok(object.into_iter().filter(|(key, _)| key != "type").map(|(key, value)| (key, flat(value))).collect())
+/// The settings of a plugin. Flatten it after the positional argument that names the plugin.
+#[derive(Clone, Debug, clap::Args)]
+pub struct PluginSettingsArgs {
+    /// Settings of the plugin; `muster plugin inspect` lists the keys
+    #[arg(value_name = "KEY=VALUE", value_parser = pair)]
+    pairs: Vec<(String, String)>,
+    /// Settings of the plugin as a JSON object; a KEY=VALUE takes precedence
+    #[arg(long = "settings", value_name = "JSON")]
+    settings_json: Option<String>,
+}
+
+impl PluginSettingsArgs {
+    /// Merges both forms into one JSON object.
+    pub fn to_object(&self) -> Result<Map<String, Value>, Failure> {
+        let value: Value = serde_json::from_str(self.settings_json.as_deref().unwrap_or("{}"))
+            .map_err(|error| Failure::usage(format!("--settings is not valid JSON: {error}")))?;
+        let Value::Object(mut object) = value else {
+            return Err(Failure::usage("--settings must be a JSON object"));
+        };
+        object.extend(self.pairs.iter().map(|(key, value)| (key.clone(), value.as_str().into())));
+        Ok(object)
+    }
+
+    /// Returns the settings without the `type` of a health checker. Values other than strings become compact
+    /// JSON.
+    pub fn parse(&self) -> Result<plugin::Settings, Failure> {
+        let flat = |value: Value| match value {
+            Value::String(text) => text,
+            other => other.to_string(),
+        };
+        let fields = self.to_object()?.into_iter().filter(|(key, _)| key != "type");
+        Ok(fields.map(|(key, value)| (key, flat(value))).collect())
+    }
 }
 
 #[cfg(test)]
@@ -70,9 +93,13 @@ mod tests {
 
     #[test]
     fn settings_are_flattened_like_the_api() {
-        let flat = parse_plugin_settings(r#"{"type":"X","a":"b","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
+        let parse = |json: &str| {
+            PluginSettingsArgs { pairs: vec![("a".into(), "b".into())], settings_json: Some(json.into()) }
+                .parse()
+        };
+        let flat = parse(r#"{"type":"X","a":"replaced","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
         let pairs: Vec<_> = flat.iter().map(|(key, value)| format!("{key}={value}")).collect();
         assert_eq!(pairs, ["a=b", "n=1", r#"o={"k":[1]}"#, "t=true"]);
-        assert!(parse_plugin_settings("[]").is_err() && parse_plugin_settings("{").is_err());
+        assert!(parse("[]").is_err() && parse("{").is_err());
     }
 }

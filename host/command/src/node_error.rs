@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use muster_api::codes::RESOURCE_NOT_FOUND;
+use muster_api::common::REQUEST_TIMED_OUT;
 use muster_api::reasons::ErrorReason;
 use muster_client::CertificateError;
 use muster_core::persist::PREVIOUS_RELEASE;
@@ -13,7 +14,7 @@ pub struct RequestFailure {
     /// The node, unless it plays no part in the cause.
     pub url: Option<String>,
     pub error: Box<NodeError>,
-    pub hint: &'static str,
+    pub hint: String,
 }
 
 /// Why a request to a node failed.
@@ -57,6 +58,12 @@ impl NodeError {
                 self,
                 Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }
             )
+    }
+
+    /// Returns whether the node has given up the request after its `http.request-timeout`.
+    pub fn is_node_timeout(&self) -> bool {
+        matches!(self, Self::Rejected { status: StatusCode::SERVICE_UNAVAILABLE, message, .. }
+            if message.contains(REQUEST_TIMED_OUT))
     }
 
     /// Returns whether the node has refused the credential, or it lacks a permission.

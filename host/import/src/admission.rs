@@ -14,7 +14,7 @@ use muster_core::validate::{self, InvalidParam};
 use muster_core::{Instance, ServiceKey, ids};
 
 async fn target_limits(server: &NodeClient) -> Result<ParamLimits, Failure> {
-    let response = server.call(&GetStatus { scope: None, problems: false }).await?.data;
+    let response = server.call(&GetStatus::default()).await?.data;
     let StatusResponse::Node(status) = response else { return Err(unknown_limits()) };
     let admission = status.admission.ok_or_else(unknown_limits)?;
     Ok(ParamLimits {

@@ -41,7 +41,7 @@ fn served(node: &Node) -> usize {
 }
 
 #[track_caller]
-fn wait_for_status(node: &Node, expected: &str) {
+pub(super) fn wait_for_status(node: &Node, expected: &str) {
     eventually(DEADLINE, || {
         let status = exits(node, 0, "status");
         ensure(status.contains(expected), || status.clone())
@@ -113,12 +113,12 @@ fn rule_skips_batches_with_a_warning_and_a_new_check_probes_them() {
     prints(&node, 1, "service check web --undo", "no change of the check");
     prints(&node, 1, "service check web HTTP --dry-run --exit-code", "would not pass");
     prints(&node, 0, "service check web HTTP", "--undo`");
-    wait_for_status(&node, "unhealthy instances: 1 of 2");
+    wait_for_status(&node, "1 instance of public/DEFAULT_GROUP/web is down");
     exits(&node, 0, "service check web --batches=false");
     eventually(DEADLINE, || ensure(served(&node) == 2, || exits(&node, 0, "service show web")));
     assert!(!exits(&node, 0, "status").contains("batch"));
     exits(&node, 0, "service check web --undo");
-    wait_for_status(&node, "unhealthy instances: 1 of 2");
+    wait_for_status(&node, "1 instance of public/DEFAULT_GROUP/web is down");
 }
 
 fn post(user: &UserSession<'_>, action: &str, body: &Value) -> Reply {

@@ -14,7 +14,7 @@ const BINDINGS: &str = "/nacos/v3/admin/muster/check/bindings";
 const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=web";
 
 /// Registers an ephemeral instance of `web` that outlives the test without heartbeats.
-fn provider(node: &Node, cluster: &str, status: u16) -> HttpTarget {
+pub(super) fn provider(node: &Node, cluster: &str, status: u16) -> HttpTarget {
     let target = HttpTarget::open(status);
     let metadata = encode("preserved.heart.beat.timeout=900000,preserved.ip.delete.timeout=900000");
     let instance = format!("ip=127.0.0.1&port={}&clusterName={cluster}", target.port);
@@ -112,9 +112,8 @@ fn options_of_a_binding_are_validated_applied_shown_and_undone() {
     exits(&node, 0, "check bind TCP");
     assert!(!exits(&node, 0, "check list").contains("--readiness"));
     exits(&node, 0, "check undo");
-    for command in ["check list", "service show web"] {
-        prints(&node, 0, command, "--readiness --protect-threshold 0.3\n");
-    }
+    prints(&node, 0, "check list", "--readiness --protect-threshold 0.3 check bind\n");
+    prints(&node, 0, "service show web", "--readiness --protect-threshold 0.3\n");
     let older = node.send(&Request::new("GET", BINDINGS).header("User-Agent", "muster/0.6.0")).data();
     assert_eq!(older[0]["check"], older[0]["previous"]);
 }

@@ -29,6 +29,9 @@ types! {
         /// Adds the problems of the cluster to the reports. Needs `scope=cluster`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub problems: bool,
+        /// Omits the warnings that only repeat that the instances of an incident are down.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub brief: bool,
     }
 
     #[serde(untagged)]
@@ -241,7 +244,7 @@ types! {
 impl GetStatus {
     /// Requests the reports of all members.
     pub fn of_cluster() -> Self {
-        Self { scope: Some("cluster".into()), problems: false }
+        Self { scope: Some("cluster".into()), ..Self::default() }
     }
 }
 

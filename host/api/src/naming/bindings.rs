@@ -24,6 +24,27 @@ types! {
         pub check: CheckDefinition,
         /// Default and maximum: 20000.
         pub time_limit_millis: Option<u64>,
+        /// Compare as if these checks were stored too. Releases before 0.8.0 reject it.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub planned: PlannedChecks,
+    }
+
+    /// Checks that will be stored together with a binding, and may take precedence over it.
+    #[derive(Default)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct PlannedChecks {
+        /// The scopes of other bindings, at most 256.
+        pub bindings: Vec<BindingScope>,
+        /// The service clusters that get a check of their own.
+        pub clusters: Vec<PlannedCluster>,
+    }
+
+    #[serde(deny_unknown_fields)]
+    pub struct PlannedCluster {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        pub cluster_name: String,
     }
 
     /// Bind a health check to a scope on all members, replacing the binding with exactly that scope.
@@ -90,6 +111,10 @@ types! {
         pub exists: bool,
         /// Whether that check equals the compared one.
         pub stored: bool,
+        /// Whether it lacks `readiness`, and replaces a binding that has it, entirely or for some instances.
+        /// Absent if not, and before release 0.8.0.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub ends_readiness: bool,
         /// The number of bindings that can still be added. Releases before 0.7.0 do not report it.
         #[serde(default)]
         pub room: Option<usize>,

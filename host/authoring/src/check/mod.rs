@@ -15,7 +15,7 @@ mod validator;
 
 use super::call::LoadedPlugin;
 use super::{Failure, events};
-use muster_command::arguments::parse_plugin_settings;
+use muster_command::arguments::PluginSettingsArgs;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
 use muster_core::plugin::PluginKind;
@@ -34,9 +34,8 @@ pub(super) async fn closing_target() -> std::io::Result<std::net::SocketAddr> {
 pub struct PluginCheckArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// Plugin settings; missing required ones are generated
-    #[arg(long, value_name = "JSON", default_value = "{}")]
-    settings: String,
+    #[command(flatten)]
+    settings: PluginSettingsArgs,
     /// Health check: trace of a passing probe, whose steps are broken in turn; may be repeated [default:
     /// those in the project's traces/]
     #[arg(long, value_name = "FILE")]
@@ -51,7 +50,7 @@ pub struct PluginCheckArgs {
 }
 
 pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
-    let overrides = parse_plugin_settings(&check.settings)?;
+    let overrides = check.settings.parse()?;
     let events = check.events.as_deref().map_or_else(|| Ok(events::one_of_each_kind()), events::read)?;
     let traces = simulated::read_traces(&check.trace, Path::new(&check.plugin))?;
     let (name, report) = runtime()?.block_on(async {

@@ -45,7 +45,7 @@ pub(super) fn check_secrets(
     let has_value = |key| plugin_settings.get(key).is_some_and(|value| !value.is_empty());
     let outcome = if leaks.is_empty() {
         let had_secret = loaded.descriptor.secrets().any(has_value);
-        skip_unless(had_secret, "it was given no secret; pass one that it accepts with --settings")
+        skip_unless(had_secret, "it was given no secret; pass one that it accepts as KEY=VALUE")
     } else {
         Err(format!("a secret was leaked: {}", leaks.join(", ")).into())
     };
@@ -66,7 +66,7 @@ async fn check_accepted(loaded: &LoadedPlugin, plugin_settings: &Settings) -> Ch
         Ok(problems) if problems.is_empty() => Ok(()),
         Ok(problems) => {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-            Err(format!("{}; pass valid ones with --settings", lines.join("; ")).into())
+            Err(format!("{}; pass valid ones as KEY=VALUE", lines.join("; ")).into())
         }
         Err(error) => Err(error.to_string().into()),
     }

@@ -31,7 +31,8 @@ pub(crate) struct LoginArgs {
 pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         let LoginArgs { user, sso, server } = login;
-        let token = if *sso { single_sign_on(server).await? } else { password_login(server, user).await? };
+        let token =
+            if *sso { single_sign_on(server).await? } else { log_in_with_password(server, user).await? };
         let path = identity::store_login(&server.url, &token.username, &token.access_token)?;
         print_line(&format!(
             "Logged in as {}. The token is stored in {}.",
@@ -42,11 +43,25 @@ pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
     })
 }
 
-async fn password_login(server: &NodeClient, user: &str) -> Result<LoginToken, Failure> {
+async fn log_in_with_password(server: &NodeClient, user: &str) -> Result<LoginToken, Failure> {
     let secret = password(&format!("password for {user}: "))?;
-    let token =
-        send_login(server, &LogIn { username: user.into(), password: Verbatim(secret.reveal().into()) })
-            .await?;
+    let request = LogIn { username: user.into(), password: Verbatim(secret.reveal().into()) };
+    match request_token(server, &request).await {
+        Err(failure) if lacks_administrator(server, &failure).await => Err(Failure::failed(format!(
+            "{failure}\nThis cluster has no administrator yet; create one with `muster access bootstrap`."
+        ))),
+        result => result,
+    }
+}
+
+/// Returns whether a login was refused by a cluster whose first administrator is missing.
+async fn lacks_administrator(server: &NodeClient, failure: &Failure) -> bool {
+    let has_other_cause = matches!(failure, Failure::Request(request) if !request.error.is_denied());
+    !has_other_cause && send_login(server, &GetSession {}).await.is_ok_and(|session| session.setup_required)
+}
+
+async fn request_token(server: &NodeClient, request: &LogIn) -> Result<LoginToken, Failure> {
+    let token = send_login(server, request).await?;
     // With authentication disabled, a node accepts any password so that SDKs can connect.
     if token.anonymous {
         let reason = token.refusal.as_deref().unwrap_or("wrong user or password");

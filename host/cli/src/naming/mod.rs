@@ -2,12 +2,17 @@
 
 pub(super) mod apply;
 pub(super) mod check;
+mod check_list;
+mod check_text;
+mod comparison;
 mod drain;
 mod dry_run;
 pub(super) mod instance;
 mod instance_args;
 mod retire;
 pub(super) mod service;
+mod service_check;
 mod service_list;
+mod timing;
 mod wait;
 mod watch;

@@ -40,7 +40,7 @@ impl Row {
         self.summary.as_ref().and_then(|one| one.health.state).unwrap_or(ServiceState::Unknown)
     }
 
-    /// Nacos's count includes the newcomers that have only failed.
+    /// Nacos's count includes the new instances that have only failed.
     fn healthy(&self) -> usize {
         let unready = self.summary.as_ref().and_then(|one| one.health.unready);
         self.item.healthy_instance_count.saturating_sub(unready.unwrap_or(0))

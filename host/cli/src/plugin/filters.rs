@@ -2,7 +2,7 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, runtime};
-use crate::arguments::{deadline, non_blank};
+use crate::arguments::{PluginSettingsArgs, deadline, non_blank};
 use crate::output::OutputArgs;
 use muster_api::Route;
 use muster_api::plugins::{
@@ -33,9 +33,8 @@ struct FilterScopeArgs {
 pub(crate) struct FilterBindArgs {
     #[command(flatten)]
     scope: FilterScopeArgs,
-    /// Filter settings; `muster plugin inspect NAME` lists the keys
-    #[arg(long, value_name = "JSON", default_value = "{}")]
-    settings: String,
+    #[command(flatten)]
+    settings: PluginSettingsArgs,
     /// Instances to push when the filter fails [default: from its manifest]
     #[arg(long, value_parser = ["all", "none", "last"])]
     on_fault: Option<String>,
@@ -84,9 +83,10 @@ impl FilterScopeArgs {
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
+    let settings = serde_json::Value::Object(bind.settings.to_object()?).to_string();
     let request = BindFilter {
         binding: runtime()?.block_on(bind.scope.params(&bind.server))?,
-        settings: Some(bind.settings.clone()),
+        settings: Some(settings),
         on_fault: bind.on_fault.clone(),
         timeout: bind.timeout.map(|timeout| format!("{}ms", timeout.as_millis())),
     };

@@ -11,8 +11,6 @@ mod versions;
 pub(crate) use availability::warn_of_missing_checks;
 
 use super::Failure;
-use crate::columns::table;
-use clap::Subcommand;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -56,27 +54,6 @@ pub(super) enum Command {
     Labels(labels::LabelListArgs),
     /// Show plugin versions, rollouts and call statistics of a running node
     Status(versions::PluginStatusArgs),
-}
-
-/// Divides the commands in the help by audience. clap has headings only for arguments.
-pub(super) fn with_headings(plugin: clap::Command) -> clap::Command {
-    let list = |for_authors: bool| {
-        let commands = plugin.get_subcommands();
-        let commands =
-            commands.filter(|one| muster_authoring::Command::has_subcommand(one.get_name()) == for_authors);
-        let row = |one: &clap::Command| {
-            vec![String::new(), one.get_name().to_owned(), one.get_about().unwrap_or_default().to_string()]
-        };
-        table(&commands.map(row).collect::<Vec<_>>())
-    };
-    let template = format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n\
-         For operators, with a running node:\n{}\n\nFor authors, without a node:\n{}\n\nOptions:\n\
-         {{options}}",
-        list(false),
-        list(true)
-    );
-    plugin.help_template(template)
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {

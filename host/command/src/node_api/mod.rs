@@ -21,12 +21,14 @@ use muster_api::access::{CredentialFiles, GetCredentialFiles};
 use muster_api::headers::STALE_HEADER;
 use muster_api::members::GetServerState;
 use muster_client::{Body, Client, Tls};
+use muster_settings::GRPC_OFFSET;
 use request::{FORM, REQUEST_TIMEOUT};
 use response::{excerpt, read_envelope, read_text, rejection};
 use std::path::PathBuf;
 use std::sync::{Once, OnceLock};
 use std::time::Duration;
 use tokio::sync::OnceCell;
+use tokio::time::Instant;
 
 /// Timeout for a request that the node may hold, such as a long poll.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
@@ -104,13 +106,27 @@ impl NodeClient {
     ) -> Result<Received<R::Response>, RequestFailure> {
         /// The interpreter of scripts needs seconds of CPU time, and so minutes on a busy machine.
         const TIMEOUT: Duration = Duration::from_secs(300);
-        let mut response = Box::pin(self.send(request, |request| request.read_only().with_timeout(TIMEOUT)));
+        const RETRY_PAUSE: Duration = Duration::from_millis(200);
+        let deadline = Instant::now() + TIMEOUT;
+        let mut response = Box::pin(async {
+            loop {
+                let remaining = deadline.saturating_duration_since(Instant::now()).max(REQUEST_TIMEOUT);
+                match self.send(request, |request| request.read_only().with_timeout(remaining)).await {
+                    // The node goes on compiling after it has given up the request.
+                    Err(failure) if failure.error.is_node_timeout() && Instant::now() < deadline => {
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                    result => return result,
+                }
+            }
+        });
         if let Ok(result) = tokio::time::timeout(REQUEST_TIMEOUT, &mut response).await {
             return result;
         }
         warn(format!(
             "no response yet; a node compiles the plugin {plugin} at its first use, which is slow on a busy \
-             machine. If the request times out, repeat the command"
+             machine. Waiting for up to {} minutes",
+            TIMEOUT.as_secs() / 60
         ));
         response.await
     }
@@ -164,7 +180,7 @@ impl NodeClient {
 
     fn encode<R: Route>(&self, request: &R) -> Result<AdminRequest, RequestFailure> {
         let encoded = AdminRequest::encode(request);
-        encoded.map_err(|error| RequestFailure { url: None, error: Box::new(error), hint: "" })
+        encoded.map_err(|error| RequestFailure { url: None, error: Box::new(error), hint: String::new() })
     }
 
     /// Returns whether the context path is right. An unknown route has the same code as a missing resource.
@@ -209,6 +225,7 @@ impl NodeClient {
             }
             _ => "",
         };
+        let hint = self.port_hint(&error).unwrap_or_else(|| hint.to_owned());
         // Where the request itself is wrong, the node's address would only distract from the cause.
         let is_invalid = matches!(
             error,
@@ -220,6 +237,14 @@ impl NodeClient {
         );
         let url = (!is_invalid || self.is_anonymous).then(|| self.url.to_string());
         RequestFailure { url, error: Box::new(error), hint }
+    }
+
+    /// Names the HTTP port if the first request has met another protocol, as it does at the gRPC port.
+    fn port_hint(&self, error: &NodeError) -> Option<String> {
+        let is_first = !self.is_anonymous && !self.is_supported.initialized();
+        let is_not_http = matches!(error, NodeError::Transport(error) if error.is_other_protocol());
+        let port = self.url.port_u16().filter(|port| is_first && is_not_http && *port > GRPC_OFFSET)?;
+        Some(format!("; if {port} is the node's gRPC port, pass its HTTP port, {}", port - GRPC_OFFSET))
     }
 
     /// Sends a request. If a local node requires authentication, sends it again with the node's key file.

@@ -465,7 +465,7 @@ impl HttpFrontend {
                     if request.file.is_some() { limits.upload_timeout } else { limits.request_timeout };
                 let future = timeout(time_limit, future).await;
                 future
-                    .unwrap_or_else(|_| Err(ApiError::unavailable(&"request timed out, try again later")))
+                    .unwrap_or_else(|_| Err(ApiError::unavailable(&muster_api::common::REQUEST_TIMED_OUT)))
                     .map(HandlerOutput::Ready)
             }
             Invocation::LongPoll(long_poll) => long_poll.map(HandlerOutput::LongPoll),

@@ -25,18 +25,18 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
 }
 
 async fn status(call: &Call<'_>) -> HttpResult {
-    let GetStatus { scope, problems } = call.parse()?;
+    let GetStatus { scope, problems, brief } = call.parse()?;
     let response = match (scope.as_deref().unwrap_or("node"), problems) {
         ("node", false) => StatusResponse::Node(call.app.surveyor.collector.report().await.into()),
         ("node", true) => return Err(ApiError::illegal("problems: needs scope=cluster")),
         ("cluster", false) => StatusResponse::Members(call.app.surveyor.reports().await),
-        ("cluster", true) => StatusResponse::Health(health(call).await),
+        ("cluster", true) => StatusResponse::Health(health(call, brief).await),
         (other, _) => return Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
     };
     reply_redacted(call, json!(response)).await
 }
 
-async fn health(call: &Call<'_>) -> ClusterHealth {
+async fn health(call: &Call<'_>, is_brief: bool) -> ClusterHealth {
     let (survey, services) = tokio::join!(
         call.app.surveyor.survey(View::Overview),
         timeout(SERVICES_TIMEOUT, overview::examine_services(call, None))
@@ -51,6 +51,10 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
     let mut services = services.unwrap_or_default();
     // The members' reports have these already.
     services.problems.retain(|problem| problem.code != ProblemCode::ServiceWarning);
+    if is_brief {
+        // A service that is down is no mere warning: `muster status` names it first.
+        services.problems.retain(|problem| problem.code == ProblemCode::ServiceDown || !problem.is_covered());
+    }
     let (problems, _) = overview::problems(call, call.params.get("namespaceId"), &survey, services.problems);
     let mut health = ClusterHealth { incidents: services.incidents, ..verdict(problems, survey.reports) };
     if let Some(reason) = failure {

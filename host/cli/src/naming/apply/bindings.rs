@@ -1,10 +1,10 @@
 //! The check bindings of a file.
 
 use super::plan::Action;
-use crate::naming::check::{changes, warn_of_gaps};
+use crate::naming::comparison::{changes, warn_of_gaps};
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
-use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding};
+use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding, PlannedChecks};
 use muster_core::check_binding::{BindingScope, BoundCheck};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -20,15 +20,22 @@ pub(super) struct BindingChange {
     pub request: BindCheck,
 }
 
-async fn compare(
-    server: &NodeClient,
-    request: &BindCheck,
-    time_limit: Duration,
-) -> Result<BindingComparison, Failure> {
+/// Returns the request that compares a binding.
+fn comparison_of(request: &BindCheck, planned: PlannedChecks, time_limit: Duration) -> CompareCheckBinding {
     let BindCheck { scope, check, .. } = request.clone();
-    let request =
-        CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok() };
-    Ok(server.call_plugin(&request, &request.check.health_checker.kind).await?.data)
+    CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok(), planned }
+}
+
+async fn compare(server: &NodeClient, request: &CompareCheckBinding) -> Result<BindingComparison, Failure> {
+    let plugin = &request.check.health_checker.kind;
+    match server.call_plugin(request, plugin).await {
+        // Release 0.7.0 rejects the field.
+        Err(failure) if failure.error.to_string().contains("unknown field `planned`") => {
+            let request = CompareCheckBinding { planned: PlannedChecks::default(), ..request.clone() };
+            Ok(server.call_plugin(&request, plugin).await?.data)
+        }
+        result => Ok(result?.data),
+    }
 }
 
 impl BindingChange {
@@ -40,23 +47,30 @@ impl BindingChange {
     ) -> Result<Option<Self>, Failure> {
         let request = BindCheck { scope: scope.clone(), check: check.into(), force: true };
         let invalid = |reason| Failure::failed(format!("binding {scope}: {reason}\nnothing was changed"));
-        let current = compare(server, &request, Duration::ZERO).await.map_err(invalid)?;
+        let comparison = comparison_of(&request, PlannedChecks::default(), Duration::ZERO);
+        let current = compare(server, &comparison).await.map_err(invalid)?;
         let action = if current.exists { Action::Update } else { Action::Create };
         Ok((!current.stored).then_some(Self { action, room: current.room, request }))
     }
 
     /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass.
-    /// Returns whether they do.
-    pub(super) async fn passes_or_warn(&self, server: &NodeClient, time_limit: Duration) -> bool {
+    /// Returns whether they do. It skips those for which another `planned` check takes precedence.
+    pub(super) async fn passes_or_warn(
+        &self,
+        server: &NodeClient,
+        planned: &PlannedChecks,
+        time_limit: Duration,
+    ) -> bool {
         let scope = &self.request.scope;
-        let comparison = match compare(server, &self.request, time_limit).await {
+        let request = comparison_of(&self.request, planned.clone(), time_limit);
+        let comparison = match compare(server, &request).await {
             Ok(comparison) => comparison,
             Err(reason) => {
                 warn(format!("binding {scope} could not be tried: {reason}"));
                 return false;
             }
         };
-        let lacks_verdicts = warn_of_gaps(scope, &comparison);
+        let lacks_verdicts = warn_of_gaps(server, &request, &comparison).await;
         let objection =
             comparison.objection().inspect(|objection| warn(format!("binding {scope}: {objection}")));
         let mut changed = comparison.services.iter().filter(|one| one.example.is_some());

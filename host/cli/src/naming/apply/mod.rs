@@ -5,13 +5,14 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
+use super::service_check::warn_of_lost_readiness;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
 use crate::{Failure, exit, print_line, runtime, warn};
 use admission::{Admission, admit_bindings};
 use bindings::BindingChange;
-use muster_api::naming::{MAX_COMPARISON_MILLIS, ServiceState};
+use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster, ServiceState};
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::namespaces;
@@ -200,17 +201,37 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
         false => BRIEF_COMPARISON.saturating_sub(Duration::from_millis(clock.now().since(start).0)),
     };
     let mut all_pass = true;
+    let planned = planned_checks(plans, bindings);
     for binding in bindings {
-        all_pass &= binding.passes_or_warn(&arguments.server, time_limit()).await;
+        all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit()).await;
     }
     for ServicePlan { client, current, changes, .. } in plans {
         for change in changes {
             if let (Request::ReplaceCheck { cluster, check }, Some(state)) = (&change.request, current) {
+                warn_of_lost_readiness(client, state.check(cluster));
                 all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
             }
         }
     }
     all_pass
+}
+
+/// Returns the checks that the file adds or changes.
+fn planned_checks(plans: &[ServicePlan<'_>], bindings: &[BindingChange]) -> PlannedChecks {
+    let mut clusters = Vec::new();
+    for ServicePlan { client, changes, .. } in plans.iter().filter(|plan| plan.current.is_some()) {
+        for change in changes {
+            if let Request::ReplaceCheck { cluster, .. } = &change.request {
+                clusters.push(PlannedCluster {
+                    namespace_id: client.key.namespace().to_owned(),
+                    group_name: client.key.group().to_owned(),
+                    service_name: client.key.name().to_owned(),
+                    cluster_name: cluster.clone(),
+                });
+            }
+        }
+    }
+    PlannedChecks { bindings: bindings.iter().map(|one| one.request.scope.clone()).collect(), clusters }
 }
 
 /// Warns of a check whose cluster is probably misspelled.

@@ -10,7 +10,7 @@ use crate::http::router::Table;
 use http::StatusCode;
 use muster_api::naming::{
     BindCheck, BindingComparison, CheckBinding, CheckDefinition, CompareCheckBinding, ListCheckBindings,
-    UnbindCheck, UndoCheckBinding, decimal,
+    PlannedChecks, UnbindCheck, UndoCheckBinding, decimal,
 };
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
@@ -142,7 +142,14 @@ async fn parse(
 async fn compare(call: &Call<'_>, request: CompareCheckBinding) -> Result<BindingComparison, ApiError> {
     let (check, warnings) = parse(call, &request.scope, request.check).await?;
     make_room(&call.app.published().check_rules(), &request.scope)?;
-    let comparison = comparison::run(call, &request.scope, &check, request.time_limit_millis).await?;
+    if request.planned.bindings.len() > MAX_CHECK_BINDINGS {
+        return Err(ApiError::illegal(format!("planned.bindings: must have at most {MAX_CHECK_BINDINGS}")));
+    }
+    for scope in &request.planned.bindings {
+        scope.validate().map_err(|error| ApiError::illegal(format!("planned.bindings: {error}")))?;
+    }
+    let comparison =
+        comparison::run(call, &request.scope, &check, &request.planned, request.time_limit_millis).await?;
     Ok(BindingComparison { warnings: [warnings, comparison.warnings].concat(), ..comparison })
 }
 
@@ -151,7 +158,10 @@ async fn bind(
     BindCheck { scope, check, force }: BindCheck,
 ) -> Result<CheckBinding, ApiError> {
     let (check, warnings) = parse(call, &scope, check).await?;
-    if !force && let Some(objection) = comparison::run(call, &scope, &check, None).await?.objection() {
+    if !force
+        && let Some(objection) =
+            comparison::run(call, &scope, &check, &PlannedChecks::default(), None).await?.objection()
+    {
         let text = format!("{objection}; nothing was saved. Correct the check, or set force");
         return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
     }

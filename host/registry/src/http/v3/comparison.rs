@@ -3,7 +3,9 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use futures_util::{FutureExt, StreamExt, stream};
-use muster_api::naming::{BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, format_address};
+use muster_api::naming::{
+    BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, PlannedChecks, format_address,
+};
 use muster_core::ServiceKey;
 use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
 use muster_core::facts::LIKELY_MISTAKE;
@@ -12,6 +14,7 @@ use muster_core::named_check::SelectedCheck;
 use muster_core::naming::CoveredInstance;
 use muster_core::plugin::{Outcome, PluginKind, Verdict};
 use muster_core::service::CheckerSettings;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +29,7 @@ pub(super) async fn run(
     call: &Call<'_>,
     scope: &BindingScope,
     check: &BoundCheck,
+    planned: &PlannedChecks,
     time_limit_millis: Option<u64>,
 ) -> Result<BindingComparison, ApiError> {
     call.app.lists.ensure_all_current()?;
@@ -34,14 +38,27 @@ pub(super) async fn run(
     let current = call.app.published().check_rules();
     let row = StoredBinding::next(current.binding(scope), scope.clone(), Some(check.clone()));
     let bound = current.bindings().iter().filter(|binding| binding.stored.check.is_some()).count();
+    let drops_readiness = |old: Option<&BoundCheck>| !check.readiness && old.is_some_and(|old| old.readiness);
     let mut result = BindingComparison {
         exists: row.previous.is_some(),
         stored: row.previous == row.check,
+        ends_readiness: drops_readiness(row.previous.as_ref()),
         room: Some(MAX_CHECK_BINDINGS.saturating_sub(bound)),
         warnings: Vec::new(),
         services: Vec::new(),
     };
-    let rules = Arc::new(CheckRules::clone(&current).with_binding(&scope.id(), Some(row)));
+    // Only the precedence of the other bindings matters, not their checks.
+    let rules = planned.bindings.iter().fold(CheckRules::clone(&current), |rules, other| {
+        rules.with_binding(&other.id(), Some(StoredBinding::next(None, other.clone(), Some(check.clone()))))
+    });
+    let rules = Arc::new(rules.with_binding(&scope.id(), Some(row)));
+    let own_checks: BTreeSet<_> = planned
+        .clusters
+        .iter()
+        .map(|one| {
+            (ServiceKey::new(&one.namespace_id, &one.group_name, &one.service_name), &*one.cluster_name)
+        })
+        .collect();
     let mut jobs = Vec::<Job>::new();
     let mut selected = SelectedCheck::default();
     for key in services_in(call, scope) {
@@ -51,9 +68,14 @@ pub(super) async fn run(
             let scope = scope.clone();
             move |naming, _| naming.binding_coverage(&key, &rules, &scope)
         });
-        let coverage = coverage.await?;
+        let mut coverage = coverage.await?;
         // A step that runs inline never yields.
         tokio::task::yield_now().await;
+        let has_own_check =
+            |one: &mut CoveredInstance| own_checks.contains(&(key.clone(), &*one.instance.cluster));
+        coverage.overridden += coverage.covered.extract_if(.., has_own_check).count();
+        let mut old_checks = coverage.covered.iter().map(|one| current.select(&key, &one.instance, None));
+        result.ends_readiness |= old_checks.any(|old| drops_readiness(old.bound()));
         let covered = coverage.covered.len();
         if covered + coverage.overridden + coverage.copied == 0 {
             continue;

@@ -14,6 +14,7 @@ use muster_api::naming::{
 use muster_cluster::{Aggregated, missing_members};
 use muster_core::access::Action;
 use muster_core::instance::Instance;
+use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::naming::{Origins, OverriddenInstance, ServiceSnapshot};
 use muster_protocols::http::{V3, respond};
 use muster_protocols::{async_handler, route};
@@ -109,32 +110,58 @@ async fn state(call: &Call<'_>) -> HttpResult {
 
 /// Renders the check of every service cluster that has instances or stored settings.
 fn checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
-    let may_write = call.principal.allows(Action::Write, &(&snapshot.key).into());
+    let rules = call.app.published().check_rules();
+    let view = |cluster| check_state(call, snapshot, cluster, snapshot.check_of(&rules, cluster));
+    clusters(snapshot).into_iter().map(view).collect()
+}
+
+/// Renders the checks that are in effect in a service, except those of bindings.
+pub(super) fn unbound_checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
+    let rules = call.app.published().check_rules();
+    let is_listed = |check: &SelectedCheck| match check.source {
+        CheckSource::Binding { .. } => false,
+        CheckSource::Default => !snapshot.ephemeral,
+        CheckSource::Api { .. } | CheckSource::Named { .. } => true,
+    };
+    let views = |cluster| {
+        let checks = snapshot.checks_of(&rules, cluster).into_iter().filter(is_listed);
+        checks.map(move |check| check_state(call, snapshot, cluster, check))
+    };
+    clusters(snapshot).into_iter().flat_map(views).collect()
+}
+
+/// Returns the service clusters that have instances or stored settings.
+fn clusters(snapshot: &ServiceSnapshot) -> BTreeSet<&str> {
     let stored = snapshot.metadata.as_deref();
     let configured = stored.into_iter().flat_map(|stored| stored.clusters.keys().map(String::as_str));
-    let clusters: BTreeSet<&str> = snapshot.clusters().into_keys().chain(configured).collect();
-    let view = |cluster: &str| {
-        let check = snapshot.check_of(&call.app.published().check_rules(), cluster);
-        let plugins = &call.app.plugins;
-        let bound = check.bound();
-        let health_checker = match bound {
-            // Its credentials belong to the owner of the whole scope.
-            Some(bound) => checker::view_for(plugins, &bound.settings.checker, false),
-            None => checker::selected_view(plugins, &check, may_write),
-        };
-        CheckState {
-            cluster_name: cluster.to_owned(),
-            health_checker,
-            readiness: bound.is_some_and(|bound| bound.readiness),
-            protect_threshold: bound.and_then(|bound| bound.protect_threshold).map(service::decimal),
-            port: (!check.settings.use_instance_port).then_some(check.settings.check_port),
-            metadata: pairs(&check.settings.metadata),
-            source: check.source.into(),
-            facts: check.facts.metadata.into_iter().collect(),
-            metrics: check.facts.metrics.into_iter().collect(),
-        }
+    snapshot.clusters().into_keys().chain(configured).collect()
+}
+
+fn check_state(
+    call: &Call<'_>,
+    snapshot: &ServiceSnapshot,
+    cluster: &str,
+    check: SelectedCheck,
+) -> CheckState {
+    let may_write = call.principal.allows(Action::Write, &(&snapshot.key).into());
+    let plugins = &call.app.plugins;
+    let bound = check.bound();
+    let health_checker = match bound {
+        // Its credentials belong to the owner of the whole scope.
+        Some(bound) => checker::view_for(plugins, &bound.settings.checker, false),
+        None => checker::selected_view(plugins, &check, may_write),
     };
-    clusters.into_iter().map(view).collect()
+    CheckState {
+        cluster_name: cluster.to_owned(),
+        health_checker,
+        readiness: bound.is_some_and(|bound| bound.readiness),
+        protect_threshold: bound.and_then(|bound| bound.protect_threshold).map(service::decimal),
+        port: (!check.settings.use_instance_port).then_some(check.settings.check_port),
+        metadata: pairs(&check.settings.metadata),
+        source: check.source.into(),
+        facts: check.facts.metadata.into_iter().collect(),
+        metrics: check.facts.metrics.into_iter().collect(),
+    }
 }
 
 /// Validates a checker like `PUT cluster` without storing it. Also compares it with the stored one, which a

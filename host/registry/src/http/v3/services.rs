@@ -1,5 +1,6 @@
 //! `/v3/admin/muster/services`: services with their health, instances and subscribers.
 
+use super::service_state::unbound_checks;
 use crate::http::call::Call;
 use crate::http::ops::{checker, condition, service, subscribers};
 use crate::http::router::{HttpResult, Table};
@@ -10,8 +11,9 @@ use crate::http::survey::{self, StateView, states, summary};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::CheckProgress;
 use muster_api::views::{
-    GetServiceDetail, ListClusterSubscribers, ListServiceSummaries, PushTransport, ServiceCluster,
-    ServiceDetail, ServiceInstance, ServiceSummaries, Subscriber, Subscribers,
+    GetServiceDetail, ListClusterSubscribers, ListServiceSummaries, PushTransport, ServiceCheck,
+    ServiceCluster, ServiceDetail, ServiceInstance, ServiceSummaries, ServiceSummary, Subscriber,
+    Subscribers,
 };
 use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_core::ClientId;
@@ -29,9 +31,23 @@ pub(super) fn routes(table: &mut Table<'_>) {
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
+    let request: ListServiceSummaries = call.parse()?;
     let Aggregated { value, missing } = survey::services(call, survey::AsOf::Now).await?;
-    let list = ServiceSummaries { services: value.summaries, missing_members: missing_members(missing) };
+    let checks = if request.checks { Some(checks(call, &value.summaries).await) } else { None };
+    let list =
+        ServiceSummaries { services: value.summaries, checks, missing_members: missing_members(missing) };
     long_reply::json(call, list.services.len(), reply::enveloped(list)).await
+}
+
+async fn checks(call: &Call<'_>, services: &[ServiceSummary]) -> Vec<ServiceCheck> {
+    let mut all = Vec::new();
+    for ServiceSummary { name, .. } in services {
+        let Some(published) = call.app.published().get(&name.0) else { continue };
+        let checks = unbound_checks(call, &published.snapshot);
+        all.extend(checks.into_iter().map(|check| ServiceCheck { service: name.clone(), check }));
+        tokio::task::coop::consume_budget().await;
+    }
+    all
 }
 
 async fn detail(call: &Call<'_>) -> HttpResult {

@@ -1,0 +1,80 @@
+//! Formats checks as the arguments that set them.
+
+use super::timing;
+use crate::explain::display_value;
+use crate::output::pairs;
+use muster_api::naming::{CheckDefinition, CheckState, HealthChecker, Pairs};
+use muster_base::shell;
+use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
+use muster_core::check_timing;
+use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::service::KEY_HIDE_FAILING;
+use serde_json::Value;
+
+/// Formats the settings of a checker as `a=1 b=2`.
+pub(super) fn settings_text(checker: &HealthChecker) -> String {
+    let settings = checker.settings.iter();
+    let settings = settings.filter(|(_, value)| !value.is_null() && **value != "");
+    let show = |value: &Value| match value.as_str().map(|text| text.lines().count()) {
+        Some(lines @ 2..) => format!("({lines} lines)"),
+        _ => display_value(value),
+    };
+    let settings: Pairs = settings.map(|(key, value)| (key.clone(), show(value))).collect();
+    pairs(&settings)
+}
+
+/// Formats the settings without the default of Nacos that the node adds to every `HTTP` check.
+pub(super) fn chosen_settings(checker: &HealthChecker) -> String {
+    let mut checker = checker.clone();
+    checker.settings.retain(|key, value| key != "expectedResponseCode" || display_value(value) != "200");
+    settings_text(&checker)
+}
+
+/// Returns the arguments that select a binding in a command.
+pub(super) fn scope_arguments(scope: &BindingScope) -> String {
+    let names = scope.names().into_iter().skip(1).filter(|(_, name)| *name != ANY);
+    let mut words = vec![format!("-n {}", shell::quote(&scope.namespace))];
+    words.extend(names.map(|(part, name)| format!("--{part} {}", shell::quote(name))));
+    words.extend(
+        scope
+            .metadata
+            .iter()
+            .map(|(key, value)| format!("--match {}", shell::quote(&format!("{key}={value}")))),
+    );
+    if scope.instances != InstanceKinds::default() {
+        words.push(format!("--instances {}", scope.instances.as_str()));
+    }
+    words.join(" ")
+}
+
+/// Returns the flag that selects a service cluster, with a leading space, unless that is the default one.
+pub(super) fn cluster_argument(cluster: &str) -> String {
+    if cluster == DEFAULT_CLUSTER { String::new() } else { format!(" --cluster {}", shell::quote(cluster)) }
+}
+
+/// Returns the flags of a binding.
+pub(super) fn binding_options(check: &CheckDefinition) -> String {
+    let ports = [
+        check.port.map(|port| format!("--port {port}")),
+        check.port_key.as_ref().map(|key| format!("--port-key {}", shell::quote(key))),
+    ];
+    let timing = timing::flags([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
+    let others = [
+        check.readiness.then(|| "--readiness".to_owned()),
+        check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
+        check.allow_empty.then(|| "--allow-empty".to_owned()),
+    ];
+    ports.into_iter().chain(timing).chain(others).flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the flags of a service cluster's check, without its port.
+pub(super) fn cluster_options(check: &CheckState) -> String {
+    let timing = timing::flags(check_timing::values(&check.metadata.iter().collect()));
+    let hides_failing = check.metadata.get(KEY_HIDE_FAILING).is_some_and(|value| value == "true");
+    let others = [
+        check.readiness.then(|| "--readiness".to_owned()),
+        check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
+        hides_failing.then(|| "--hide-failing".to_owned()),
+    ];
+    timing.into_iter().chain(others).flatten().collect::<Vec<_>>().join(" ")
+}

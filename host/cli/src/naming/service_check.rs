@@ -1,0 +1,218 @@
+//! `muster service check`: sets the health check of a service cluster.
+
+use super::check_text::cluster_argument;
+use super::dry_run::{self, DryRunArgs};
+use super::timing::TimingArgs;
+use crate::arguments::{pair, script_setting};
+use crate::explain::check_source;
+use crate::output::OutputArgs;
+use crate::plugin::warn_of_missing_checks;
+use crate::scope::ServiceArgs;
+use crate::{Failure, print_line, warn};
+use muster_api::naming::{CheckSourceKind, CheckState, ServiceState};
+use muster_base::shell;
+use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
+use muster_core::check_timing;
+use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args = DryRunArgs::help(
+    "Probe up to 100 instances with this check and the current one, list the verdicts that differ, \
+     and save nothing",
+    "With --dry-run, probe all instances, and exit with 1 unless the healthy ones pass",
+))]
+pub(crate) struct CheckArgs {
+    #[command(flatten)]
+    service: ServiceArgs,
+    /// Name of a plugin, such as TCP or HTTP, or NONE for no check
+    #[arg(value_name = "TYPE", required_unless_present_any = ["reset", "undo", "batches", "hide_failing", "TimingArgs"])]
+    kind: Option<String>,
+    /// Settings of the plugin; write a password as secret:NAME
+    #[arg(value_name = "KEY=VALUE", value_parser = pair)]
+    settings: Vec<(String, String)>,
+    /// File with the script of a SCRIPT check
+    #[arg(long, value_name = "FILE", value_parser = script_setting, requires = "kind")]
+    script: Option<(String, String)>,
+    /// Service cluster
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER)]
+    cluster: String,
+    /// Port to check [default: the instance's]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), requires = "kind")]
+    port: Option<u16>,
+    #[command(flatten)]
+    timing: TimingArgs,
+    /// Remove the check that was set, so that a binding, a named check or the default applies
+    #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "TimingArgs", "dry_run"])]
+    reset: bool,
+    /// Restore the check from before the last change; a second undo restores the change
+    #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "TimingArgs", "dry_run", "reset"])]
+    undo: bool,
+    /// Whether to probe instances that are registered in a batch; without TYPE, the check stays as it is
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["reset", "undo"])]
+    batches: Option<bool>,
+    /// Whether to leave failing instances out of the lists while another passes; it stays set until you pass
+    /// --hide-failing=false
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["reset", "undo"])]
+    hide_failing: Option<bool>,
+    #[command(flatten)]
+    preview: DryRunArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+impl CheckArgs {
+    /// Returns the check to save.
+    fn requested(&self, state: &ServiceState) -> Result<ClusterSettings, Failure> {
+        let stored = state.check(&self.cluster).filter(|current| current.is_stored());
+        let (kind, settings, port) = match (&self.kind, stored) {
+            (Some(kind), _) => {
+                (kind.as_str(), self.settings.iter().chain(&self.script).cloned().collect(), self.port)
+            }
+            (None, Some(stored)) => {
+                let settings = stored.health_checker.settings.iter().filter(|(_, value)| !value.is_null());
+                let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                (
+                    stored.kind(),
+                    settings.map(|(key, value)| (key.clone(), text(value))).collect(),
+                    stored.port,
+                )
+            }
+            (None, None) if self.batches.is_none() => {
+                return Err(Failure::failed(format!(
+                    "cluster {} has no check of its own; name a type, such as TCP",
+                    self.cluster
+                )));
+            }
+            (None, None) => {
+                return Err(Failure::failed(format!(
+                    "cluster {} has no check of its own; for a named check, set `batches` in \
+                     [health.checks.NAME]",
+                    self.cluster
+                )));
+            }
+        };
+        let check = ClusterSettings {
+            checker: CheckerSettings { kind: kind.to_owned(), settings },
+            metadata: check_timing::to_metadata(self.timing.values()),
+            ..ClusterSettings::default()
+        };
+        let check =
+            with_stored_metadata(state, &self.cluster, &check.with_port(port).with_batches(self.batches));
+        Ok(match self.hide_failing {
+            Some(hides) => check.with_hide_failing(hides),
+            None => check,
+        })
+    }
+}
+
+/// Warns if a service's own check replaces that of a binding with readiness.
+pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Option<&CheckState>) {
+    let Some(CheckState { source, .. }) = replaced.filter(|check| check.readiness) else { return };
+    warn(format!(
+        "a check of its own ends the --readiness that {} has from the {}, so new instances get calls before \
+         their first pass. To keep it, use `muster check bind TYPE -n {} --service {} --readiness` instead, \
+         and remove the service's own check with --reset",
+        client.label(),
+        check_source(source),
+        shell::quote(client.key.namespace()),
+        shell::quote(client.key.name()),
+    ));
+}
+
+/// Warns if all instances of a service are in other service clusters.
+fn warn_of_other_clusters(state: &ServiceState, cluster: &str) {
+    let clusters: BTreeSet<_> = state.instances.iter().map(|one| one.cluster_name.as_str()).collect();
+    if !clusters.is_empty() && !clusters.contains(cluster) {
+        let others = Vec::from_iter(clusters).join(", ");
+        warn(format!("no instance is in cluster {cluster}; select one of these with --cluster: {others}"));
+    }
+}
+
+/// Makes the service's own checks outlive its last instance, unless its metadata says otherwise.
+async fn keep_service(client: &ServiceClient<'_>) -> Result<(), Failure> {
+    let mut state = client.existing(client.current_state().await?)?;
+    if !state.metadata.contains_key(KEY_KEEP) && state.checks.iter().any(CheckState::is_stored) {
+        state.metadata.insert(KEY_KEEP.into(), "true".into());
+        client.send(&Request::save_service(&state, true)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
+    let CheckArgs { service, cluster, preview, output, .. } = arguments;
+    let client = service.client().await?;
+    let state = client.existing(client.current_state_with_origins().await?)?;
+    let (_, copied) = dry_run::without_copies(&state, cluster);
+    let mut all_pass = true;
+    let request = if arguments.undo {
+        Request::UndoCheck { cluster: cluster.clone() }
+    } else if arguments.reset {
+        Request::remove_check(cluster)
+    } else {
+        let check = arguments.requested(&state)?;
+        let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
+        if preview.dry_run {
+            warn_of_lost_readiness(&client, state.check(cluster));
+            if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
+                && preview.exit_code
+            {
+                return Err(Failure::failed("a healthy instance would not pass"));
+            }
+            if may_lack_plugin && preview.exit_code {
+                return Err(Failure::failed(
+                    "a member may lack the check; see `muster plugin status --cluster`",
+                ));
+            }
+            return Ok(());
+        }
+        // If the check is refused, saving it reports why.
+        if let Ok(validated) = client.validate_check(cluster, &check.checker).await {
+            validated.warnings.into_iter().for_each(warn);
+            all_pass =
+                dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
+        }
+        Request::replace_check(cluster, &check)
+    };
+    client.send(&request).await?;
+    if !arguments.reset {
+        keep_service(&client).await.map_err(|failure| {
+            Failure::failed(format!(
+                "the check is saved, but may be removed once the service has no instances: {failure}. Run \
+                 `muster service update {} -m {KEY_KEEP}=true`",
+                client.arguments()
+            ))
+        })?;
+    }
+    let before = state;
+    let state = client.existing(client.state().await?)?;
+    if state.check(cluster).is_some_and(CheckState::is_stored) {
+        warn_of_lost_readiness(&client, before.check(cluster));
+    }
+    warn_of_other_clusters(&state, cluster);
+    if !all_pass {
+        let option = cluster_argument(cluster);
+        warn(format!("to go back, run `muster service check {}{option} --undo`", client.arguments()));
+    }
+    if let Some(restored) = state.check(cluster).filter(|_| arguments.undo) {
+        warn_of_missing_checks(client.server, &[restored.kind()]).await;
+    }
+    let mut report = json!(state.check(cluster));
+    if copied > 0 && report.is_object() {
+        report["copied"] = json!(copied);
+    }
+    if output.print(&report)? {
+        return Ok(());
+    }
+    let check = state.check(cluster).filter(|check| check.source.kind != CheckSourceKind::Default);
+    let check = check.map_or_else(
+        || "the default check".to_owned(),
+        |check| format!("the check {}: {}", check.kind(), check_source(&check.source)),
+    );
+    print_line(&format!("Cluster {cluster} of {} has {check}.", client.label()));
+    Ok(())
+}
