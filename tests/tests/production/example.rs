@@ -129,9 +129,9 @@ fn settings_recipes_of_the_manual_are_in_the_examples_file() {
     let parse = |text: &str| Value::Table(text.parse::<Table>().expect("valid TOML"));
     let settings = parse(&read(&example_dir().join("muster.toml")));
     for (page, section) in [
-        ("applications/approval.md", "[[config.approval]]"),
-        ("applications/secrets.md", "[config.encryption]"),
-        ("applications/validators.md", "[[validator]]"),
+        ("applications/protecting-configurations.md", "[[config.approval]]"),
+        ("applications/protecting-configurations.md", "[config.encryption]"),
+        ("applications/protecting-configurations.md", "[[validator]]"),
         ("operations/client-authentication.md", "[access]"),
         ("operations/security.md", "[http.tls]"),
         ("operations/security.md", "proxies"),
