@@ -1,7 +1,7 @@
 //! The admin API: every route below `/v3/admin` and `/v3/auth` is a type that implements [`Route`].
 //!
-//! The node's handlers, the CLI, the OpenAPI document, the console's types and the reference all use these
-//! types. Doc comments become descriptions in the document and the reference.
+//! The node's handlers, the CLI, the OpenAPI document and the console's types all use these types. Doc
+//! comments become descriptions in the document.
 #![expect(missing_docs, reason = "a field is documented only if its name does not explain it")]
 
 #[macro_use]

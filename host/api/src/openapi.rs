@@ -30,13 +30,13 @@ pub(crate) struct Generators {
 }
 
 pub(crate) struct Operation {
-    pub(crate) name: String,
-    pub(crate) method: Method,
-    pub(crate) path: &'static str,
-    pub(crate) access: AccessRequirement,
+    name: String,
+    method: Method,
+    path: &'static str,
+    access: AccessRequirement,
     input: Input,
     output: Output,
-    pub(crate) request: Value,
+    request: Value,
     response: Schema,
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn describe<R: Route>(generators: &mut Generators) -> Operation {
 }
 
 impl Generators {
-    pub(crate) fn new() -> Self {
+    fn new() -> Self {
         let settings = SchemaSettings::draft2020_12();
         let requests = settings.clone().for_deserialize().with(|settings| settings.inline_subschemas = true);
         let responses = settings
@@ -121,13 +121,13 @@ pub fn document(context_path: &str) -> Value {
 
 impl Operation {
     /// Returns the first paragraph of the doc comment, and the rest.
-    pub(crate) fn summary_and_details(&self) -> (&str, &str) {
+    fn summary_and_details(&self) -> (&str, &str) {
         let text = self.request["description"].as_str().unwrap_or_default();
         text.split_once("\n\n").unwrap_or((text, ""))
     }
 
     /// Returns the name and schema of each parameter, and whether it is required.
-    pub(crate) fn parameters(&self) -> impl Iterator<Item = (&String, &Value, bool)> {
+    fn parameters(&self) -> impl Iterator<Item = (&String, &Value, bool)> {
         let properties = self.request["properties"].as_object().into_iter().flatten();
         properties.map(|(name, schema)| (name, schema, is_required(&self.request["required"], name)))
     }
