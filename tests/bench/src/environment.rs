@@ -131,7 +131,7 @@ fn resolve(revision: &str, version: &str) -> anyhow::Result<String> {
 /// Returns the commit of the checkout, and says if files differ from it.
 fn checkout() -> Option<String> {
     let commit = git(&["rev-parse", "--short=8", "HEAD"]).ok()?;
-    // The page is excluded because an earlier run may have rewritten it.
+    // The pages of results are excluded because an earlier run may have rewritten them.
     let changes = git(&[
         "status",
         "--porcelain",
@@ -139,6 +139,7 @@ fn checkout() -> Option<String> {
         "--",
         ":/",
         ":(top,exclude)host/docs/reference/performance.md",
+        ":(top,exclude)tests/bench/RESULTS.md",
     ]);
     let changes = if changes.ok()?.is_empty() { "" } else { " with uncommitted changes" };
     Some(format!("`{commit}`{changes}"))

@@ -1,4 +1,4 @@
-//! Benchmarks of Muster, side by side with its peers. `host/docs/reference/performance.md` describes the method.
+//! Benchmarks of Muster, side by side with its peers. `tests/bench/README.md` describes the method.
 
 mod bare;
 mod benchmarks;
@@ -72,7 +72,7 @@ struct Arguments {
     /// Compare with this consul binary
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
-    /// Replace the tables that this run completes in host/docs/reference/performance.md
+    /// Replace the tables that this run completes in the manual's performance.md and in RESULTS.md
     #[arg(long, conflicts_with = "quick")]
     update_page: bool,
     #[command(flatten)]

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_a_section_for_each_benchmark() {
+    fn each_benchmark_has_a_section_on_a_page() {
         for benchmark in Benchmark::value_variants() {
             benchmark.section().unwrap();
         }

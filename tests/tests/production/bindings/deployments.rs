@@ -1,4 +1,4 @@
-//! Counts the calls that fail during deployments. `host/docs/reference/performance.md` has the results.
+//! Counts the calls that fail during deployments.
 
 use super::applications::Consumer;
 use super::fleet::{Fleet, Host, LOCAL_ZONE, State};
