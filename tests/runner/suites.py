@@ -74,7 +74,7 @@ SHARED_SDK_MODULES = (
 SDK_TOOLS = (*SDKS, "java-2.3", "java-maintainer")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
-# Sections of the manual's "Server states" whose servers take long to install or to run.
+# Sections of tests/states/STATES.md whose servers take long to install or to run.
 SLOW_SERVERS = tuple(
     f"servers::states::{name}"
     for name in (

@@ -1,4 +1,4 @@
-//! Real servers in their bad states. The manual's page "Server states" is the table of cases, and
+//! Real servers in their bad states. `tests/states/STATES.md` is the table of cases, and
 //! `tests/states/README.md` describes how to extend it.
 
 mod control;
@@ -70,7 +70,7 @@ fn table_has_every_server_check_and_recipe() {
     let listed: BTreeSet<_> = rows.map(|row| row.check[0].clone()).chain(table::mocked()).collect();
     let checkers = node().get("/nacos/v1/ns/health/checkers").json();
     let bundled = checkers.as_object().expect("an object").keys().cloned();
-    for check in bundled.chain(table::recipes().into_iter().map(|(name, _)| name)) {
+    for check in bundled.chain(recipes().into_iter().map(|(name, _)| name)) {
         assert!(listed.contains(&check) || ["NONE", "SCRIPT"].contains(&&*check), "no row for {check}");
     }
 }

@@ -1,8 +1,9 @@
-//! Reads the tables of the manual's page "Server states".
+//! Reads the tables of `tests/states/STATES.md`.
 
+use muster_tests::recipes::recipes;
 use serde_json::{Value, json};
 
-const PAGE: &str = "reference/server-states.md";
+const PAGE: &str = include_str!("../../../states/STATES.md");
 const HEADING: &str = "| state | check | client | instance | verdict |";
 
 /// The node's assessment of a server.
@@ -64,7 +65,7 @@ pub(super) fn servers() -> Vec<(String, Vec<State>)> {
         let (text, table) = section.split_once(HEADING)?;
         Some((identifier(text.lines().next()?), states(table)))
     };
-    manual(PAGE).split("\n## ").filter_map(server).collect()
+    PAGE.split("\n## ").filter_map(server).collect()
 }
 
 fn states(table: &str) -> Vec<State> {
@@ -95,16 +96,7 @@ fn states(table: &str) -> Vec<State> {
 
 /// Returns the names that the page lists as tested only against a mock.
 pub(super) fn mocked() -> Vec<String> {
-    code_spans(manual(PAGE).split_once("## Tested only against a mock").expect("the section").1)
-}
-
-/// Returns the file name and the script of each recipe.
-pub(super) fn recipes() -> Vec<(String, String)> {
-    let recipe = |rest: &str| {
-        let script = rest.split("```").next()?;
-        Some((script.lines().next()?.trim_start_matches("// ").to_owned(), script.to_owned()))
-    };
-    manual("operations/script-recipes.md").split("```rhai\n").skip(1).filter_map(recipe).collect()
+    code_spans(PAGE.split_once("## Tested only against a mock").expect("the section").1)
 }
 
 fn manual(page: &str) -> String {
