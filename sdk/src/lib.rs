@@ -63,7 +63,7 @@ mod verdict;
 
 /// Runs the examples of the API reference as doctests.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/rust-api.md")]
+#[doc = include_str!("../../host/docs/reference/rust-api.md")]
 mod reference {}
 
 /// Trait bound assertions that the export macros use in native builds.

@@ -11,16 +11,17 @@ macro_rules! files {
 
 pub(super) use files;
 
+/// The pages of the manual that a copy of the SDK has in `docs`.
+pub(super) const PAGES: &[EmbeddedFile] = &[
+    ("manifest.md", include_str!("../../docs/reference/manifest.md")),
+    ("plugin-tools.md", include_str!("../../docs/reference/plugin-tools.md")),
+    ("rust-api.md", include_str!("../../docs/reference/rust-api.md")),
+    ("tutorial.md", include_str!("../../../sdk/docs/tutorial.md")),
+];
+
 /// The SDK sources.
 pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "README.md",
-    "docs/debugging.md",
-    "docs/manifest.md",
-    "docs/other-languages.md",
-    "docs/rust-api.md",
-    "docs/signing.md",
-    "docs/testing.md",
-    "docs/tutorial.md",
     "src/bindings/about.rs",
     "src/bindings/filter.rs",
     "src/bindings/hook.rs",
@@ -153,7 +154,6 @@ pub(super) mod tests {
         let sdk = root.join("sdk");
         let mut found = BTreeSet::new();
         collect_files(&sdk.join("src"), &sdk, &mut found);
-        collect_files(&sdk.join("docs"), &sdk, &mut found);
         let embedded: BTreeSet<_> = SDK.iter().map(|(path, _)| (*path).to_owned()).collect();
         assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md"]);
         assert!(found.is_subset(&embedded), "{:?}", found.difference(&embedded));

@@ -270,8 +270,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         write(&parse_args("new mine --kind event-hook"), directory.path(), None).unwrap();
         let mut links = 0;
-        for (path, _) in embedded::SDK.iter().filter(|(path, _)| path.ends_with(".md")) {
-            let page = directory.path().join("muster-sdk").join(path);
+        let pages = embedded::PAGES.iter().map(|(name, _)| format!("docs/{name}"));
+        for path in pages.chain(["README.md".to_owned()]) {
+            let page = directory.path().join("muster-sdk").join(&path);
             for link in fs::read_to_string(&page).unwrap().split("](").skip(1) {
                 let target = link.split([')', '#']).next().unwrap();
                 if !target.is_empty() && !target.starts_with("https:") {

@@ -12,14 +12,15 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Writes this program's SDK into the project `root`.
 pub(super) fn write(root: &Path) -> Result<(), Failure> {
     let copy = root.join(DIRECTORY);
-    let write_files = |files: &[EmbeddedFile], directory: &Path| {
+    let write_files = |files: &[EmbeddedFile], directory: &Path, docs: &str| {
         files.iter().try_for_each(|(path, text)| {
-            let text = if path.ends_with(".md") { without_external_links(text) } else { (*text).to_owned() };
+            let text = if path.ends_with(".md") { with_local_links(text, docs) } else { (*text).to_owned() };
             project::write(&directory.join(path), text.as_bytes())
         })
     };
-    write_files(embedded::SDK, &copy)?;
-    write_files(embedded::WIT, &copy.join("wit"))?;
+    write_files(embedded::SDK, &copy, "docs/")?;
+    write_files(embedded::PAGES, &copy.join("docs"), "")?;
+    write_files(embedded::WIT, &copy.join("wit"), "../docs/")?;
     // Last, so that an interrupted update still counts as outdated.
     project::write(&copy.join("Cargo.toml"), embedded::SDK_CARGO.replace("{{release}}", RELEASE).as_bytes())
 }
@@ -63,16 +64,25 @@ fn numbers(release: &str) -> Vec<u32> {
     release.split(['.', '-']).map_while(|number| number.parse().ok()).collect()
 }
 
-/// Replaces the links of an SDK page that lead out of the SDK, and so out of a project, with the path in the
-/// Muster repository.
-fn without_external_links(page: &str) -> String {
+/// Adapts the links of `page` to a project, in which the prefix `docs` leads from it to the copied pages.
+///
+/// A link to a file that the project lacks is replaced with its text and the file's name.
+fn with_local_links(page: &str, docs: &str) -> String {
     let mut rewritten = String::new();
     let mut rest = page;
-    while let Some((before, after)) = rest.split_once("](../../")
+    while let Some((before, after)) = rest.split_once("](")
         && let (Some((text, label)), Some((target, tail))) = (before.rsplit_once('['), after.split_once(')'))
     {
-        let path = target.split('#').next().unwrap_or(target);
-        rewritten.extend([text, label, " (`", path, "` in the Muster repository)"]);
+        let (path, anchor) = target.split_at(target.find('#').unwrap_or(target.len()));
+        let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+        if path.is_empty() || path.starts_with("https:") {
+            rewritten.extend([before, "](", target, ")"]);
+        } else if embedded::PAGES.iter().any(|(copied, _)| *copied == name) {
+            rewritten.extend([before, "](", docs, name, anchor, ")"]);
+        } else {
+            let path = path.trim_start_matches("../");
+            rewritten.extend([text, label, " (`", path, "` in Muster's documentation)"]);
+        }
         rest = tail;
     }
     rewritten + rest

@@ -25,7 +25,8 @@ fn the_faults_of_a_plugin_are_those_in_the_manual_with_the_timeout_of_a_node() {
     let (code, output) = probe_run(&["HTTP", "--faults"]);
     assert_eq!(code, Some(0), "{output}");
     assert!(output.contains("no response within 500 ms"), "{output}");
-    assert!(include_str!("../../../sdk/docs/testing.md").contains(output.trim()), "{output}");
+    let page = include_str!("../../../host/docs/reference/plugin-tools.md");
+    assert!(page.contains(output.trim()), "{output}");
 }
 
 #[test]

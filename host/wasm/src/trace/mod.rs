@@ -2,7 +2,7 @@
 //!
 //! All of a guest's input comes from the host: connections, HTTP, files, lists, clocks, random bytes and the
 //! remaining time. Given the same results, a call therefore behaves identically; otherwise the replay names
-//! the diverging step. `sdk/docs/testing.md` documents the format.
+//! the diverging step. `host/docs/reference/plugin-tools.md` documents the format.
 
 mod fault_case;
 mod fault_injection;
