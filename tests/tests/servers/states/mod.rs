@@ -6,6 +6,7 @@ mod oracle;
 mod table;
 
 use crate::fixture::{node, ran_in_network_namespace};
+use muster_tests::recipes::recipes;
 use std::collections::BTreeSet;
 use table::Health;
 

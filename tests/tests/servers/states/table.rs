@@ -99,10 +99,6 @@ pub(super) fn mocked() -> Vec<String> {
     code_spans(PAGE.split_once("## Tested only against a mock").expect("the section").1)
 }
 
-fn manual(page: &str) -> String {
-    std::fs::read_to_string(format!("{}/../host/docs/{page}", env!("CARGO_MANIFEST_DIR"))).expect("the page")
-}
-
 fn code_spans(text: &str) -> Vec<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
