@@ -1,4 +1,4 @@
-# A cluster of three members on one machine. See host/docs/operations/containers.md.
+# A cluster of three members on one machine. See README.md.
 name: muster
 
 x-environment: &environment

@@ -1,4 +1,4 @@
-# The number of members: 1, 3 or 5. Lowering it needs a step beforehand; see host/docs/operations/containers.md.
+# The number of members: 1, 3 or 5. Lowering it needs a step beforehand; see host/docs/reference/helm-chart.md.
 replicaCount: 3
 
 image:

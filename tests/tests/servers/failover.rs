@@ -19,7 +19,7 @@ const SERVICES: [&str; 2] = ["db", "writer"];
 
 /// Returns the setting of the manual's failover alert.
 fn documented_alert() -> &'static str {
-    let manual = include_str!("../../../host/docs/operations/events.md");
+    let manual = include_str!("../../../host/docs/operations/monitoring.md");
     let setting = &manual[manual.find("metadata-keys = [").expect("an example")..];
     &setting[..=setting.find(']').expect("a list")]
 }
