@@ -31,6 +31,7 @@ pub mod postgres;
 pub mod process;
 pub mod production;
 pub mod proxy;
+pub mod recipes;
 pub mod redis;
 pub mod requests;
 pub mod secrets;

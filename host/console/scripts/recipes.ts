@@ -1,28 +1,28 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import type { Recipe } from 'virtual:script-recipes';
 import type { Plugin } from 'vite';
 
 const MODULE = 'virtual:script-recipes';
-const PAGE = new URL('../../docs/operations/script-recipes.md', import.meta.url);
+const DIRECTORY = new URL('../../../examples/scripts/', import.meta.url);
 
-/** Reads a section of the page. The text above its script names the settings, as in `ports=8008`. */
-function parseRecipe(section: string): Recipe[] {
-  const [, title, introduction = '', script] = /^(.+?)\n(.*?)```rhai\n(.+?)\n```/s.exec(section) ?? [];
-  if (!title || !script) return [];
-  const file = /^\/\/ (\S+\.rhai)\n/.exec(script)?.[1];
-  if (!file) throw new Error(`the recipe "${title}" must start with a comment that names its file`);
-  const settings: string[] = introduction.match(/(?<=`)(ports|tls)=[^`]+/g) ?? [];
-  return [{ file, title, script, settings: script.includes('secret()') ? [...settings, 'secret'] : settings }];
+/** Reads a recipe. Its first comment has the file's name, a title, and the settings, as in `ports=8008`. */
+function readRecipe(file: string): Recipe {
+  const script = readFileSync(new URL(file, DIRECTORY), 'utf8').trimEnd();
+  const [, name, title, notes = ''] = /^\/\/ (\S+)\n\/\/ (.+)\n((?:\/\/.*\n)*)/.exec(script) ?? [];
+  if (name !== file || !title) throw new Error(`${file} must start with comments that have its name and a title`);
+  const settings: string[] = notes.match(/(?<=`)(ports|tls)=[^`]+/g) ?? [];
+  return { file, title, script, settings: script.includes('secret()') ? [...settings, 'secret'] : settings };
 }
 
-/** Provides the manual's script recipes as a module. */
+/** Provides the script recipes of `examples/scripts` as a module. */
 export function scriptRecipes(): Plugin {
   return {
     name: 'script-recipes',
     resolveId: (id) => (id === MODULE ? `\0${MODULE}` : null),
     load(id) {
       if (id !== `\0${MODULE}`) return null;
-      const recipes = readFileSync(PAGE, 'utf8').split('\n## ').slice(1).flatMap(parseRecipe);
+      const files = readdirSync(DIRECTORY).filter((file) => file.endsWith('.rhai'));
+      const recipes = files.sort().map(readRecipe);
       return `export const RECIPES = ${JSON.stringify(recipes)};`;
     },
   };

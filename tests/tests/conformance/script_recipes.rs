@@ -1,21 +1,15 @@
-//! The manual's recipes whose real servers do not run in every test run, against mocks.
+//! The recipes whose real servers do not run in every test run, against mocks.
 
 use crate::script_checks::{DEADLINE, SECRET, assert_verdicts, config, probe, register, test_check};
 use crate::script_warnings::warnings;
 use muster_tests::ports::free_port;
+use muster_tests::recipes::{recipe, recipes};
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::{Node, encode};
 use ring::hmac;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::TcpListener;
-
-const PAGE: &str = include_str!("../../../host/docs/operations/script-recipes.md");
-
-fn recipe(name: &str) -> &'static str {
-    let mut scripts = PAGE.split("```rhai\n").filter_map(|rest| rest.split("```").next());
-    scripts.find(|script| script.starts_with(&format!("// {name}.rhai\n"))).expect("the recipe")
-}
 
 /// Starts a node that probes only on request.
 fn node() -> Node {
@@ -26,12 +20,9 @@ fn node() -> Node {
 fn no_recipe_gets_a_warning() {
     let node = node();
     let instance = register(&node, free_port());
-    let scripts: Vec<_> =
-        PAGE.split("```rhai\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    assert!(scripts.contains(&recipe("smtp")));
-    for script in scripts {
-        let test = probe(&node, &instance, script);
-        assert!(test["result"].is_object() && warnings(&test).is_empty(), "{script}: {test}");
+    for (file, script) in recipes() {
+        let test = probe(&node, &instance, &script);
+        assert!(test["result"].is_object() && warnings(&test).is_empty(), "{file}: {test}");
     }
 }
 
@@ -58,8 +49,8 @@ fn http_recipes_follow_the_response() {
     ] {
         target.set_status(status);
         target.set_body(&body.to_string());
-        assert_verdicts(&node, &instance, &[(recipe(name), expected)]);
-        let test = probe(&node, &instance, recipe(name));
+        assert_verdicts(&node, &instance, &[(recipe(name).as_str(), expected)]);
+        let test = probe(&node, &instance, &recipe(name));
         assert!(warnings(&test).is_empty(), "{name}: {test}");
     }
     let signed = target.requests().pop().expect("a request");
@@ -84,7 +75,7 @@ fn exchange(node: &Node, name: &str, reply: Vec<u8>, expected: &str) -> Vec<u8> 
         let _ = stream.read_to_end(&mut request);
         request
     });
-    assert_verdicts(node, &instance, &[(recipe(name), expected)]);
+    assert_verdicts(node, &instance, &[(recipe(name).as_str(), expected)]);
     server.join().expect("no panic")
 }
 

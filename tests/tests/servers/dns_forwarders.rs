@@ -27,9 +27,8 @@ fn forwarders(muster: u16) -> [(NameServer, ConfiguredServer); 3] {
         "nacos:{second} {{\n bind 127.0.0.1\n forward . 127.0.0.1:{muster}\n}}\n\
          .:{second} {{\n bind 127.0.0.1\n cache\n forward . 127.0.0.1:53\n}}\n"
     );
-    let manual = include_str!("../../../host/docs/operations/dns.md");
-    let section = manual.split("```unbound\n").nth(1).and_then(|rest| rest.split("```").next());
-    let section = section.expect("a section").replace("10.0.0.1@8600", &format!("127.0.0.1@{muster}"));
+    let example = include_str!("../../../examples/dns/unbound.conf");
+    let section = example.replace("10.0.0.1@8600", &format!("127.0.0.1@{muster}"));
     let unbound = format!(
         "{section}server:\n interface: 127.0.0.1@{third}\n username: \"\"\n chroot: \"\"\n directory: \"\"\n \
          pidfile: \"\"\n use-syslog: no\n do-not-query-localhost: no\n local-zone: \"test.\" nodefault\n\

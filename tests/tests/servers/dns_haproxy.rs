@@ -76,12 +76,11 @@ fn node_with_200_instances() -> Node {
 }
 
 #[test]
-fn section_of_the_manual_keeps_200_servers_with_their_weights() {
+fn example_keeps_200_servers_with_their_weights() {
     let node = node_with_200_instances();
-    let manual = include_str!("../../../host/docs/operations/dns.md");
-    let section = manual.split("```haproxy\n").nth(1).and_then(|rest| rest.split("```").next());
+    let example = include_str!("../../../examples/dns/haproxy.conf");
     let address = format!("127.0.0.1:{}", NameServer::of(&node).0);
-    let section = (1..=3).fold(section.expect("a section").to_owned(), |section, member| {
+    let section = (1..=3).fold(example.to_owned(), |section, member| {
         section.replace(&format!("10.0.0.{member}:8600"), &address)
     });
     assert_eq!(section.matches("nameserver").count(), section.matches(&address).count(), "{section}");

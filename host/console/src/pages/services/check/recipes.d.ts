@@ -1,4 +1,4 @@
-/** Built from the manual by `scripts/recipes.ts`. */
+/** Built from `examples/scripts` by `scripts/recipes.ts`. */
 declare module 'virtual:script-recipes' {
   export interface Recipe {
     /** The name in the script's first line. */
