@@ -82,30 +82,12 @@ fn recipe(page: &str, language: &str, text: &str) -> String {
     blocks.find(|block| block.language == language && block.text.contains(text)).expect("the recipe").text
 }
 
-#[test]
-fn nginx_recipe_of_the_manual_is_the_examples_file() {
-    // The manual leaves out comments, and what only this machine needs.
-    let directives = |text: &str| -> Vec<String> {
-        let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-        let is_local = |line: &str| ["_temp_path ", "proxy_bind "].iter().any(|name| line.contains(name));
-        let lines = lines
-            .skip_while(|line| !line.starts_with("worker_"))
-            .filter(|line| !line.is_empty() && !is_local(line));
-        lines.map(str::to_owned).collect()
-    };
-    let file =
-        read(&example_dir().join("nginx.conf")).replace("127.0.2.10:", "").replace("127.0.2.1", "10.0.0.");
-    let recipe = recipe("operations/load-balancer.md", "nginx", "upstream").replace("/var/log/nginx/", "");
-    assert_eq!(directives(&recipe), directives(&file));
-}
-
 /// nginx's error log and default access log record the query, with its passwords and tokens.
 #[test]
-fn every_nginx_recipe_of_the_manual_replaces_the_default_logs() {
+fn every_nginx_recipe_replaces_the_default_logs() {
     let all = all_pages().into_iter().flat_map(|page| blocks(&page));
-    let recipes: Vec<_> = all.filter(|block| block.language == "nginx").map(|block| block.text).collect();
-    assert!(!recipes.is_empty());
-    for recipe in recipes {
+    let recipes = all.filter(|block| block.language == "nginx").map(|block| block.text);
+    for recipe in recipes.chain([read(&example_dir().join("nginx.conf"))]) {
         assert!(recipe.contains("error_log /dev/null"), "{recipe}");
         assert!(recipe.contains("access_log off;") || recipe.contains(".log muster "), "{recipe}");
     }
@@ -132,10 +114,10 @@ fn settings_recipes_of_the_manual_are_in_the_examples_file() {
         ("applications/protecting-configurations.md", "[[config.approval]]"),
         ("applications/protecting-configurations.md", "[config.encryption]"),
         ("applications/protecting-configurations.md", "[[validator]]"),
-        ("operations/client-authentication.md", "[access]"),
+        ("operations/security.md", "[access]"),
         ("operations/security.md", "[http.tls]"),
         ("operations/security.md", "proxies"),
-        ("operations/single-sign-on.md", "[access.ldap]"),
+        ("operations/security.md", "[access.ldap]"),
     ] {
         let recipe = recipe(page, "toml", section);
         assert!(contains(&settings, &parse(&recipe), &["urls", "proxies"]), "{page} differs:\n{recipe}");

@@ -5,7 +5,7 @@ import { freePort, ROOT, start } from './processes';
 
 /** Returns the manual's `location` block, for the node at `url`. */
 export function manualLocation(url: string): string {
-  const manual = readFileSync(join(ROOT, 'host/docs/operations/console.md'), 'utf8');
+  const manual = readFileSync(join(ROOT, 'host/docs/reference/console.md'), 'utf8');
   const [, block] = /```nginx\n(.*?)```/s.exec(manual) ?? [];
   if (!block) throw new Error('The manual has no nginx block.');
   return block.replace('http://127.0.0.1:8848/nacos/', url);

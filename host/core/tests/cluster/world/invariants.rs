@@ -59,7 +59,7 @@ impl Invariant {
             Self::PluginFaultsKeepHealth => "concepts.md: plugin faults",
             Self::OneFailingProberIsOverruled => "health.second-opinions",
             Self::Termination => "README: nothing grows without bound",
-            Self::BeatingInstanceStaysHealthy => "operations/clustering.md: one broken link",
+            Self::BeatingInstanceStaysHealthy => "reference/members.md: one broken link",
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
                 "applications/service-discovery.md: failover"
             }
@@ -72,10 +72,10 @@ impl Invariant {
             | Self::PassBelongsToItsRegistration
             | Self::ProbeRevivesNoRetainedInstance
             | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
-            Self::AbsenceRevivesNothing => "operations/clustering.md: after a long absence",
+            Self::AbsenceRevivesNothing => "reference/members.md: after a long absence",
             Self::ServiceIsDownUntilOneWorks => "operations/services.md: the state of a service",
             Self::SubscriberHoldsCurrentList => "reference/pushes.md",
-            Self::RecoveryNeedsAPass => "operations/events.md: service.up",
+            Self::RecoveryNeedsAPass => "reference/events.md: service.up",
         }
     }
 }
