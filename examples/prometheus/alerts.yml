@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is running but not ready for clients"
-          runbook: operations/unfit-members.html
+          runbook: operations/troubleshooting.html#unfit-members
 
       - alert: MusterNoMajority
         expr: muster_writes_possible == 0
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not caught up with the Raft log since it started"
-          runbook: operations/unfit-members.html
+          runbook: operations/troubleshooting.html#unfit-members
 
       - alert: MusterReloadFailed
         expr: muster_last_reload_successful == 0
@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is using the last-known member list because the member lookup fails"
-          runbook: operations/member-lookups.html#when-a-lookup-fails
+          runbook: operations/clustering.html#when-a-lookup-fails
 
       - alert: MusterDiskFillsUp
         expr: muster_disk_free_bytes < 1073741824 or muster_disk_free_bytes < 0.05 * muster_disk_size_bytes
@@ -232,7 +232,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Health checks on {{ $labels.instance }} start late"
-          runbook: operations/outages.html#late-checks
+          runbook: operations/health-checks.html#late-checks
 
       # A proxy's readiness probes get 503 by design.
       - alert: MusterRequestsFail
@@ -251,4 +251,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of its file descriptors; each client needs one"
-          runbook: operations/sizing.html#open-files
+          runbook: operations/install.html#open-files

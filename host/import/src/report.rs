@@ -78,8 +78,7 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "encrypted" => {
             "encrypted configurations are copied as cipher text with their keys. Muster does not decrypt \
              them, so HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can \
-             use them. To make them readable for all, see \"Secrets from Nacos\" in \"Encrypt secrets\" in \
-             the manual"
+             use them. To make them readable for all, see \"Secrets from Nacos\" in the manual"
         }
         "not-encrypted" => {
             "these are stored in plain text although their names begin with cipher-; set \

@@ -54,7 +54,7 @@ pub enum IdentityRejection {
          was set back), so that it would forget acknowledged writes. Restart the node with its newest data \
          directory. If that is lost, and `muster status` shows a leader among the other members, move this \
          one aside and start the node with an empty one. Without such a leader keep it, since it may hold \
-         the last copy of the data, and see \"Recover from the loss of a quorum\" in \"Backup and recovery\" \
+         the last copy of the data, and see \"Recover from the loss of a quorum\" in \"Back up and upgrade\" \
          in the manual"
     )]
     Outdated,

@@ -55,7 +55,7 @@ fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember)
     if is_replaced && !survey.quorum().available {
         let what = format!("{id} belongs to the Raft group, but the node at {address} runs without its data");
         let advice = "start it with its data directory; if that is lost, see \
-                      \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual";
+                      \"Recover from the loss of a quorum\" in \"Back up and upgrade\" in the manual";
         return Problem::of_member(Code::MemberUnlisted, address, what, advice);
     }
     let advice = if survey.comparison.reached.contains(&NodeId(*id)) {

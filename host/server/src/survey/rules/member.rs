@@ -163,7 +163,7 @@ pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &Memb
         "other members accept writes; check the network between this one and the leader"
     } else if survey.members.iter().any(|member| member.advice.is_some()) {
         "repair the members that are not connected, as described below; if their newest data is lost, see \
-         \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual"
+         \"Recover from the loss of a quorum\" in \"Back up and upgrade\" in the manual"
     } else {
         "start the members that are down, or repair the network to them; only if the quorum is permanently \
          lost, run `muster raft recover` on one remaining member. If the unreachable members run and have a \
@@ -199,7 +199,8 @@ fn progress(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> 
 fn quarantine(name: &str, status: &StatusReport) -> Option<Problem> {
     let count = Some(status.raft.quarantined).filter(|count| *count > 0)?;
     let what = format!("{name} could not apply {count} committed commands");
-    let advice = "list them with `muster raft status`, and see \"Troubleshooting\" in the manual";
+    let advice = "list them with `muster raft status`, and see \
+                  \"A Raft command is quarantined\" in the manual";
     Some(Problem::of_member(Code::CommandsQuarantined, name, what, advice).with_value(count))
 }
 
@@ -241,7 +242,7 @@ fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
     let seconds = status.registry.as_ref()?.checks_late_ms? / 1_000;
     let what = format!("health checks on {name} start {seconds} s late, because they wait for other checks");
     let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in \
-                  \"Health checks in a large outage\" in the manual";
+                  \"Health checks\" in the manual";
     Some(Problem::of_member(Code::ChecksLate, name, what, advice))
 }
 
