@@ -23,20 +23,17 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ("README.zh-CN.md", "examples/standalone/run", BUILDS_AND_TESTS),
     ("install.md", "rustup toolchain install", CHANGES_THE_SYSTEM),
     ("install.md", "sudo ", CHANGES_THE_SYSTEM),
-    ("containers.md", "examples/deploy/build image", NEEDS_DOCKER),
-    ("containers.md", "cd examples/deploy", NEEDS_DOCKER),
-    ("containers.md", "skopeo copy", NEEDS_KUBERNETES),
-    ("containers.md", "helm ", NEEDS_KUBERNETES),
-    ("containers.md", "kubectl ", NEEDS_KUBERNETES),
+    ("install.md", "examples/deploy/build image", NEEDS_DOCKER),
+    ("install.md", "skopeo copy", NEEDS_KUBERNETES),
+    ("helm-chart.md", "helm ", NEEDS_KUBERNETES),
     ("helm-chart.md", "kubectl ", NEEDS_KUBERNETES),
     ("helm-chart.md", "offline ", NEEDS_KUBERNETES),
     ("performance.md", "cargo install", "takes more than an hour; the suite `bench` runs the short form"),
 ];
 
 /// The languages of blocks that hold no commands. Any other block does.
-const OTHER_LANGUAGES: [&str; 16] = [
+const OTHER_LANGUAGES: [&str; 13] = [
     "go",
-    "haproxy",
     "ini",
     "java",
     "javascript",
@@ -46,10 +43,8 @@ const OTHER_LANGUAGES: [&str; 16] = [
     "python",
     "rhai",
     "rust",
-    "sql",
     "text",
     "toml",
-    "unbound",
     "yaml",
 ];
 
@@ -74,34 +69,21 @@ task_pages! {
     admin_api: "host/docs/reference/admin-api.md",
     backup_and_recovery: "host/docs/operations/backup-and-recovery.md",
     clustering: "host/docs/operations/clustering.md",
-    configurations: "host/docs/applications/configurations.md",
-    configurations_from_git: "host/docs/applications/configurations-from-git.md" prints ["-pool: 10\n+pool: 20"],
+    configurations: "host/docs/applications/configurations.md" prints ["-pool: 10\n+pool: 20"],
     connecting: "host/docs/applications/connecting.md",
     database_checks: "host/docs/operations/database-checks.md",
-    dns: "host/docs/operations/dns.md" prints ["\n127.0.0.5\n", "1 65535 8080 7f000005.addr.nacos.", "0a9c8214043f0571"],
-    facts: "host/docs/operations/facts.md",
+    dns: "host/docs/reference/dns.md",
     health_checks: "host/docs/operations/health-checks.md",
-    import: "host/docs/operations/import.md",
     install: "host/docs/operations/install.md",
-    member_lookups: "host/docs/operations/member-lookups.md",
     migrating_from_nacos: "host/docs/operations/migrating-from-nacos.md",
-    incidents: "host/docs/operations/incidents.md",
     monitoring: "host/docs/operations/monitoring.md",
-    multi_tenancy: "host/docs/operations/multi-tenancy.md",
-    other_languages: "sdk/docs/other-languages.md",
     plugins: "host/docs/operations/plugins.md",
-    push_filters: "host/docs/operations/push-filters.md",
-    check_bindings: "host/docs/operations/check-bindings.md",
+    protecting_configurations: "host/docs/applications/protecting-configurations.md",
     script_checks: "host/docs/operations/script-checks.md",
-    script_recipes: "host/docs/operations/script-recipes.md",
-    secrets: "host/docs/applications/secrets.md",
     security: "host/docs/operations/security.md",
     service_discovery: "host/docs/applications/service-discovery.md",
-    services: "host/docs/operations/services.md",
-    signing: "sdk/docs/signing.md" prints ["/team/ping:1.0@sha256:"],
-    tour: "host/docs/operations/tour.md",
     troubleshooting: "host/docs/operations/troubleshooting.md",
-    upgrades: "host/docs/operations/upgrades.md",
+    tutorial: "sdk/docs/tutorial.md" prints ["/team/ping:1.0@sha256:"],
 }
 
 /// The pages that `readme.rs` runs.
@@ -133,8 +115,10 @@ fn every_command_block_is_run_or_listed() {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
-fn task_pages() -> Vec<String> {
-    [pages_in("host/docs/applications"), pages_in("host/docs/operations")].concat()
+/// Returns the pages whose `toml` blocks are all settings of a node.
+fn pages_with_settings() -> Vec<String> {
+    let others = ["host/docs/reference/instances.md", "examples/deploy/README.md"].map(str::to_owned);
+    [pages_in("host/docs/applications"), pages_in("host/docs/operations"), others.to_vec()].concat()
 }
 
 /// Merges `example` into `settings`. Arrays of tables are concatenated; other values are replaced.
@@ -155,7 +139,7 @@ fn merge(settings: &mut Table, example: Table) {
 #[test]
 fn settings_examples_are_valid() {
     let mut settings = Table::new();
-    for page in task_pages() {
+    for page in pages_with_settings() {
         for block in blocks(&page).iter().filter(|block| block.language == "toml") {
             merge(&mut settings, block.text.parse().expect("an example is valid TOML"));
         }

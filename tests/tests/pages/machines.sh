@@ -46,8 +46,8 @@ sudo() {
         previous=$word
     done
     case "$*" in
-        # The pages tell the reader to repeat these until the cluster has settled.
-        'muster status' | 'muster raft rebuild '*) eventually "${words[@]@Q}" ;;
+        # The page tells the reader to repeat this while the members elect a leader.
+        'muster raft rebuild '*) eventually "${words[@]@Q}" ;;
         muster\ * | systemctl\ * | grep\ * | install\ * | mv\ * | rm\ * | sed\ * | tee\ *) "${words[@]}" ;;
         *) refuse sudo "$@" ;;
     esac

@@ -24,7 +24,7 @@ const PRELUDE: [&str; 2] = ["setups.sh", "machines.sh"];
 const DEADLINE: Duration = Duration::from_secs(240);
 
 /// The ports that the pages name: of nodes, of the DNS interface, and of other servers.
-const PORTS: [u16; 13] = [8848, 8858, 8868, 8878, 8888, 8600, 2181, 5432, 5433, 6379, 15000, 18080, 18081];
+const PORTS: [u16; 12] = [8848, 8858, 8868, 8878, 8888, 8600, 2181, 5432, 5433, 15000, 18080, 18081];
 
 /// The `sh` blocks that follow a marker.
 pub(crate) struct Session {
@@ -175,12 +175,6 @@ fn start_server(step: &str, directory: &Path, ports: &mut PortMap) -> Option<Box
             ports.set(8858, mock.port());
             write("nacos.password", nacos::PASSWORD);
             Some(Box::new((mock, backend)))
-        }
-        "postgres" => {
-            let server = Postgres::primary();
-            ports.set(5432, server.port);
-            write("pg-probe.password", postgres::PASSWORD);
-            Some(Box::new(server))
         }
         "replication" => {
             let primary = Postgres::primary();

@@ -90,9 +90,6 @@ setup_nacos() {
     export MUSTER_SOURCE_PASSWORD NACOS=http://127.0.0.1:8858
 }
 
-# That Nacos is imported into the node.
-setup_imported() { muster import "$NACOS" --source-user nacos --apply; }
-
 # A dump of Nacos's database.
 setup_dump() { cp "$REPOSITORY/tests/dumps/mysqldump.sql" nacos.sql; }
 
@@ -104,24 +101,8 @@ setup_link() {
     await grep 'caught up' link.log
 }
 
-# A PostgreSQL server, which session.rs starts, with the account `probe`.
-setup_postgres() { :; }
-
 # A PostgreSQL primary and its streaming replica, which session.rs starts.
 setup_replication() { :; }
-
-# A stand-in for Redis, which answers PING.
-setup_redis() {
-    python3 -c '
-import socket
-server = socket.create_server(("127.0.0.1", 6379))
-while True:
-    with server.accept()[0] as client:
-        if client.recv(512):
-            client.sendall(b"+PONG\r\n")
-' > redis.log 2>&1 &
-    await is_listening 6379
-}
 
 # A ZooKeeper server, and the page's first script as zookeeper.rhai.
 setup_zookeeper() {

@@ -61,7 +61,7 @@ impl Invariant {
             Self::Termination => "README: nothing grows without bound",
             Self::BeatingInstanceStaysHealthy => "reference/members.md: one broken link",
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
-                "applications/service-discovery.md: failover"
+                "reference/instances.md: failover"
             }
             Self::NewcomerIsHeldBack | Self::ReadinessEmptiesNoList | Self::DrainLeavesAWorkingInstance => {
                 "host/README.md: who gets calls"
@@ -73,7 +73,7 @@ impl Invariant {
             | Self::ProbeRevivesNoRetainedInstance
             | Self::SteadyInstanceCausesNoWrites => "host/README.md: check states",
             Self::AbsenceRevivesNothing => "reference/members.md: after a long absence",
-            Self::ServiceIsDownUntilOneWorks => "operations/services.md: the state of a service",
+            Self::ServiceIsDownUntilOneWorks => "reference/instances.md: service states",
             Self::SubscriberHoldsCurrentList => "reference/pushes.md",
             Self::RecoveryNeedsAPass => "reference/events.md: service.up",
         }
