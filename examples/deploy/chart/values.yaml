@@ -55,7 +55,7 @@ nacosService:
   enabled: false
   name: nacos-cs
 
-# The DNS interface, as the Service NAME-dns on port 53, UDP and TCP. See host/docs/operations/dns.md.
+# The DNS interface, as the Service NAME-dns on port 53, UDP and TCP. See host/docs/reference/dns.md.
 dns:
   enabled: false
   # Ids of the namespaces to serve. Default: all. Required unless access.clients is "open", because DNS has no logins.
