@@ -23,6 +23,6 @@ export const MANUAL_PAGES = {
     translation: 'zh-CN/migrating-from-nacos',
   },
   clientLogins: { title: ['Require clients to log in', '要求客户端登录'], path: 'operations/security' },
-  scripts: { title: ['Script checks', '脚本检查'], path: 'operations/script-checks' },
-  pluginTutorial: { title: ['Write a health check', '编写健康检查'], path: 'sdk/tutorial' },
+  scripts: { title: ['Write a check as a script', '用脚本编写检查'], path: 'operations/script-checks' },
+  pluginTutorial: { title: ['Write a plugin', '编写插件'], path: 'sdk/tutorial' },
 } satisfies Record<string, ManualEntry>;
