@@ -48,7 +48,8 @@ pub(super) struct ClusterStatusArgs {
     #[arg(long)]
     lockouts: bool,
     /// Wait until the node responds and the cluster is healthy, for at most DURATION [default: 5m]
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "5m", value_parser = deadline)]
+    #[arg(long, value_name = "DURATION", value_parser = deadline)]
+    #[arg(num_args = 0..=1, default_missing_value = "5m")]
     wait: Option<Duration>,
     #[command(flatten)]
     server: NodeClient,

@@ -166,8 +166,8 @@ fn confirm(binding: &CheckBinding) {
     let has_readiness = |check: &Option<CheckDefinition>| check.as_ref().is_some_and(|check| check.readiness);
     if has_readiness(&binding.previous) && !has_readiness(&binding.check) {
         warn(format!(
-            "this ends the --readiness of the binding of {}: new instances get calls before their first pass, \
-             unless they now have another binding with --readiness",
+            "this ends the --readiness of the binding of {}: new instances get calls before their first \
+             pass, unless they now have another binding with --readiness",
             binding.scope
         ));
     }

@@ -28,7 +28,8 @@ pub(crate) struct CheckArgs {
     #[command(flatten)]
     service: ServiceArgs,
     /// Name of a plugin, such as TCP or HTTP, or NONE for no check
-    #[arg(value_name = "TYPE", required_unless_present_any = ["reset", "undo", "batches", "hide_failing", "TimingArgs"])]
+    #[arg(value_name = "TYPE")]
+    #[arg(required_unless_present_any = ["reset", "undo", "batches", "hide_failing", "TimingArgs"])]
     kind: Option<String>,
     /// Settings of the plugin; write a password as secret:NAME
     #[arg(value_name = "KEY=VALUE", value_parser = pair)]
@@ -48,7 +49,8 @@ pub(crate) struct CheckArgs {
     #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "TimingArgs", "dry_run"])]
     reset: bool,
     /// Restore the check from before the last change; a second undo restores the change
-    #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "TimingArgs", "dry_run", "reset"])]
+    #[arg(long, conflicts_with = "reset")]
+    #[arg(conflicts_with_all = ["kind", "settings", "script", "port", "TimingArgs", "dry_run"])]
     undo: bool,
     /// Whether to probe instances that are registered in a batch; without TYPE, the check stays as it is
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
