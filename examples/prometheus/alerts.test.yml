@@ -525,9 +525,9 @@ tests:
   - interval: 15s
     input_series:
       - series: muster_hook_failing{instance="a", hook="chat"}
-        values: 0x4 1x20 0x8
+        values: 0x4 1x12 0x1 1x5 0x10
       - series: muster_hook_failing{instance="b", hook="chat"}
-        values: 0x32
+        values: 0x36
     alert_rule_test:
       - {eval_time: 1m, alertname: MusterHookFails, exp_alerts: []}
       - eval_time: 5m
@@ -538,4 +538,4 @@ tests:
               summary: The hook chat delivers no events
               runbook: operations/monitoring.html#plugins-that-keep-failing
               description: Its receiver gets no messages about outages. Run `muster status` for the cause.
-      - {eval_time: 7m, alertname: MusterHookFails, exp_alerts: []}
+      - {eval_time: 8m, alertname: MusterHookFails, exp_alerts: []}

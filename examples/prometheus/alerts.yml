@@ -163,9 +163,10 @@ groups:
           runbook: operations/monitoring.html#plugins-that-keep-failing
 
       # Route this alert past the hook's receiver, which may be what is down.
+      # The window bridges a restart of the member that delivers.
       - alert: MusterHookFails
-        expr: max without (instance, pod) (muster_hook_failing) == 1
-        for: 1m
+        expr: max without (instance, pod) (max_over_time(muster_hook_failing[1m])) == 1
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "The hook {{ $labels.hook }} delivers no events"
