@@ -27,11 +27,14 @@ pub enum ConnectFailure {
     /// The node there is of another cluster.
     #[error("it belongs to another Raft group, so the two exchange no data")]
     ForeignGroup(Standing),
-    /// The node there is of a group that a recovery has given up.
+    /// The node there is of a group that a recovery has given up, and has withdrawn.
     #[error("it still has the data of a Raft group that `muster raft recover` has given up")]
     FormerGroup,
-    /// The node there has left this one's group by a recovery.
-    #[error("it was recovered with `muster raft recover`, which has given up this member's Raft group")]
+    /// Likewise, but it has not withdrawn, because it has not reached the new group or this node is a copy.
+    #[error("it is still active in the Raft group that `muster raft recover` has left")]
+    FormerGroupServes,
+    /// The node there is of the group for which a recovery has given up this one's.
+    #[error("it is in the group that `muster raft recover` has put in the place of this member's")]
     Recovered,
     /// The node there is not a voter, and its advertised address leads to another node.
     #[error("its node.address, {0}, leads to another node")]
@@ -93,6 +96,7 @@ impl ConnectFailure {
             // It never withdraws, so this node does unless it has a quorum.
             Self::OlderRelease => Some(Standing::Fit),
             Self::FormerGroup
+            | Self::FormerGroupServes
             | Self::Recovered
             | Self::AddressTaken(_)
             | Self::AddressUnreachable(_)

@@ -69,13 +69,13 @@ impl ClusterHub {
         self.record_contact(address, session.as_ref().ok().map(|session| &session.0));
         let session = session?;
         let hello = session.0.clone();
+        self.ensure_not_recovered(&hello).await?;
         if is_unlisted_dial && !self.is_in_group(NodeId(hello.id)) {
             return Err(match hello.group() {
                 None => ConnectFailure::Unlisted.into(),
                 Some(_) => DialError::other("another node has this address, and the lookup does not name it"),
             });
         }
-        self.ensure_not_recovered(&hello).await?;
         self.ensure_same_group(&hello)?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
@@ -100,7 +100,11 @@ impl ClusterHub {
     /// Comes before every other check: the ids of another cluster say nothing about the members of this one.
     fn ensure_same_group(&self, hello: &PeerHello) -> Result<(), ConnectFailure> {
         if self.is_of_former_group(hello) {
-            return Err(ConnectFailure::FormerGroup);
+            return Err(if hello.is_given_up {
+                ConnectFailure::FormerGroup
+            } else {
+                ConnectFailure::FormerGroupServes
+            });
         }
         let is_foreign = self.is_foreign(hello.group());
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }

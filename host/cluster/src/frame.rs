@@ -3,7 +3,7 @@
 use super::request_handlers::CallBody;
 use muster_base::request_trace::TraceContext;
 use muster_core::cluster::{DistroMessage, NodeId};
-use muster_raft::{IdentityRejection, RaftGroupId};
+use muster_raft::{FormerGroup, IdentityRejection, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CStr;
@@ -92,6 +92,9 @@ pub(super) struct StatusReport {
     pub(super) withdrawn: bool,
     /// Its Raft group, once it has joined one.
     pub(super) group: Option<RaftGroupId>,
+    /// The groups that recoveries have given up for that group. Releases before 0.8.0 omit them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) former_groups: Vec<FormerGroup>,
     /// The member itself and those it has reached.
     #[serde(rename = "sees")]
     pub(super) reached_members: BTreeSet<NodeId>,

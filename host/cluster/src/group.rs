@@ -193,6 +193,7 @@ impl ClusterHub {
         let mut disconnected = BTreeSet::new();
         let mut may_found = false;
         loop {
+            self.learn_former_groups().await;
             let status = self.store().status();
             self.options().members.set_info(RAFT_INFO, raft_info(&status));
             let mut snapshot = self.membership_snapshot(&status);
@@ -348,6 +349,7 @@ mod tests {
             starting: false,
             withdrawn: false,
             group,
+            former_groups: Vec::new(),
             reached_members: reached.iter().copied().map(NodeId).collect(),
             applied: None,
             info: BTreeMap::new(),

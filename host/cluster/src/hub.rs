@@ -273,7 +273,7 @@ impl ClusterHub {
             awaits_members,
             is_unlisted_dial: false,
             is_address_check: false,
-            former_groups: self.store().former_groups().to_vec(),
+            former_groups: self.store().former_groups(),
             is_given_up: self.store().given_up_by().is_some(),
         })
     }
@@ -287,6 +287,7 @@ impl ClusterHub {
             starting: withdrawn || !self.ready.load(Ordering::Acquire),
             withdrawn,
             group: self.options.store.group(),
+            former_groups: self.store().former_groups(),
             reached_members: self.reached_members(),
             applied: self.options.store.status().last_applied,
             info,

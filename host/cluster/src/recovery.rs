@@ -1,7 +1,7 @@
 //! Lets an operator's recovery stand against the group that it has given up.
 //!
-//! The recovered node ignores that group, and the group's members withdraw for good when they find the node.
-//! Only a member's own dial counts: a recovered copy of its data, such as a test cluster, may list the
+//! The members of the new group ignore that group, whose members withdraw for good when they find one of
+//! them. Only a member's own dial counts: a recovered copy of its data, such as a test cluster, may list the
 //! cluster, but the cluster does not list the copy.
 
 use super::attempts::{ConnectFailure, DialError};
@@ -14,17 +14,35 @@ use muster_raft::{IdentityRejection, JoinState};
 impl ClusterHub {
     /// Returns whether the node that sent `hello` is of another group, which a recovery has given up.
     pub(super) fn is_of_former_group(&self, hello: &PeerHello) -> bool {
-        let was_left = hello.group().is_some_and(|group| self.store().former_groups().contains(&group));
+        let was_left = hello
+            .group()
+            .is_some_and(|group| self.store().former_groups().iter().any(|former| former.group == group));
         was_left || (hello.is_given_up && self.is_foreign(hello.group()))
     }
 
-    /// Withdraws this node and fails if the dialled node that sent `hello` has left its group by a recovery.
+    /// Stores the former groups that the other members report, so that the recovery outlasts the recovered
+    /// node and its disk.
+    pub(super) async fn learn_former_groups(&self) {
+        let group = self.store().group();
+        let reported: Vec<_> = {
+            let state = self.state();
+            let reports = state.reports.values().filter(|report| group.is_some() && report.group == group);
+            reports.map(|report| report.former_groups.clone()).collect()
+        };
+        for groups in reported {
+            if let Err(error) = self.store().add_former_groups(groups).await {
+                tracing::debug!(%error, "failed to store the former raft groups; retrying");
+            }
+        }
+    }
+
+    /// Withdraws this node and fails if its group was given up for that of the dialled node that sent `hello`.
     pub(super) async fn ensure_not_recovered(&self, hello: &PeerHello) -> Result<(), DialError> {
-        let id = NodeId(hello.id);
-        let has_left = self.store().group().is_some_and(|group| hello.former_groups.contains(&group));
+        let own = hello.former_groups.iter().filter(|former| Some(former.group) == self.store().group());
         // A member that was removed decides nothing, nor does a copy of one that still runs in the group.
-        if has_left && self.is_in_group(id) && self.links().get(id).is_none() {
-            if let Err(error) = self.store().give_up_group(hello.id).await {
+        let has_left = |id: &NodeId| self.is_in_group(*id) && self.links().get(*id).is_none();
+        if let Some(recovered) = own.map(|former| NodeId(former.by)).find(has_left) {
+            if let Err(error) = self.store().give_up_group(recovered.0).await {
                 tracing::warn!(%error, "failed to record that the raft group was given up; retrying");
             }
             return Err(ConnectFailure::Recovered.into());

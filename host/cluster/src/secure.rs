@@ -10,7 +10,7 @@
 use muster_base::secret::{Secret, is_well_known};
 use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::sole_voter::Contender;
-use muster_raft::{IdentityClaim, RaftGroupId};
+use muster_raft::{FormerGroup, IdentityClaim, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use snow::{Builder, HandshakeState, StatelessTransportState};
@@ -119,9 +119,9 @@ pub(super) struct PeerHello {
     /// Releases before 0.8.0 omit this field and the next two.
     #[serde(default)]
     pub(super) is_address_check: bool,
-    /// The groups that recoveries on it have given up.
+    /// The groups that recoveries have given up for its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) former_groups: Vec<RaftGroupId>,
+    pub(super) former_groups: Vec<FormerGroup>,
     /// Whether it knows that a recovery has given up its group.
     #[serde(default)]
     pub(super) is_given_up: bool,

@@ -94,7 +94,7 @@ pub use error::{
     MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
 };
 pub use failures::FailureKind;
-pub use membership::group::RaftGroupId;
+pub use membership::group::{FormerGroup, RaftGroupId};
 pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, Incarnation, PeerGuard};
 pub use schema::records::Member;
 pub use state::change_feed::{ChangeFeed, CommittedChanges, RowObserver};

@@ -48,7 +48,12 @@ fn former_members_with_a_quorum_withdraw_and_stay_withdrawn_until_they_are_empti
     let mut cluster = cluster_after_recovery();
     cluster.node(SURVIVOR).get(CONFIG).is(200, "recovered");
     wait_for_output(cluster.node(SURVIVOR), "status", 1, &["has given up", "move its data directory"]);
-    wait_for_output(cluster.node(0), "status", 1, &["it was recovered with", "move its data directory"]);
+    wait_for_output(
+        cluster.node(0),
+        "status",
+        1,
+        &["in the place of this member's", "move its data directory"],
+    );
 
     (0..3).for_each(|index| cluster.kill(index));
     FORMER.into_iter().for_each(|index| cluster.revive(index));
@@ -70,9 +75,28 @@ fn former_members_with_a_quorum_withdraw_and_stay_withdrawn_until_they_are_empti
 }
 
 #[test]
+fn former_members_withdraw_for_a_member_that_has_joined_the_recovered_one() {
+    let mut cluster = Cluster::start_partial(3, 4);
+    wait_for_leader(&cluster, 3);
+    (0..3).for_each(|index| cluster.kill(index));
+    recover(&mut cluster, SURVIVOR);
+    cluster.grow(4);
+    wait_for_fitness(cluster.node(3), "fit");
+    cluster.cut_link(0, SURVIVOR);
+    cluster.revive(0);
+    wait_for_output(cluster.node(3), "status", 1, &["has given up"]);
+
+    [0, SURVIVOR, 3].into_iter().for_each(|index| cluster.kill(index));
+    [3, 1].into_iter().for_each(|index| cluster.revive(index));
+    wait_for_output(cluster.node(1), "status", 1, &["its Raft group was given up"]);
+}
+
+#[test]
 fn second_recovery_chooses_the_data_of_the_former_members() {
     let mut cluster = cluster_after_recovery();
     (0..3).for_each(|index| cluster.stop(index));
+    let (code, report) = muster(&["raft", "doctor", "--data-dir", &cluster.node(0).data().to_string_lossy()]);
+    assert!(code == Some(1) && report.contains("its group was given up"), "{report}");
     [1, SURVIVOR].into_iter().for_each(|index| cluster.wipe_data(index));
     recover(&mut cluster, 0);
     cluster.revive_all();
@@ -110,6 +134,7 @@ fn recovered_copy_that_lists_the_cluster_withdraws_no_member() {
     assert_eq!(muster(&["raft", "recover", "--yes", "--data-dir", path]).0, Some(0));
     cluster.write_member_list(3, &[0, 1, 2, 3]);
     cluster.start_node(3, |data| muster_tests::node::copy_dir(copy.path(), data));
-    wait_for_output(cluster.node(3), "status", 1, &["has given up"]);
+    let status = wait_for_output(cluster.node(3), "status", 1, &["leave that one alone"]);
+    assert!(!status.contains("move its data directory"), "{status}");
     FORMER.into_iter().for_each(|index| publish(cluster.node(index), "unaffected"));
 }

@@ -38,6 +38,18 @@ impl fmt::Debug for RaftGroupId {
     }
 }
 
+/// Maximum number of former groups that a node remembers.
+const MAX_FORMER_GROUPS: usize = 32;
+
+/// A group that a recovery has given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerGroup {
+    /// Its id.
+    pub group: RaftGroupId,
+    /// The member that was recovered.
+    pub by: u64,
+}
+
 /// The persisted group id of this node.
 #[derive(Debug)]
 pub(crate) struct GroupState {
@@ -49,7 +61,7 @@ pub(crate) struct GroupState {
     /// Whether the group is the result of a recovery on this node.
     was_recovered: bool,
     /// See [`meta::FORMER_GROUPS`].
-    former_groups: Vec<RaftGroupId>,
+    former_groups: Mutex<Vec<FormerGroup>>,
     /// See [`meta::GIVEN_UP_BY`].
     given_up_by: Mutex<Option<u64>>,
     /// Held while this node bootstraps the group, which starts an election just before it sets the id.
@@ -67,7 +79,7 @@ impl GroupState {
                     number: AtomicU64::new(group.map_or(0, |group| group.0.get())),
                     bootstrapped: is_set(meta::BOOTSTRAPPED)?.into(),
                     was_recovered: is_set(meta::RECOVERED)?,
-                    former_groups: get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default(),
+                    former_groups: Mutex::new(get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default()),
                     given_up_by: Mutex::new(get_meta::<Option<u64>>(txn, meta::GIVEN_UP_BY)?.flatten()),
                     bootstrapping: tokio::sync::Mutex::default(),
                 }))
@@ -76,8 +88,25 @@ impl GroupState {
         blocking(&db, read).await
     }
 
-    pub(crate) fn former_groups(&self) -> &[RaftGroupId] {
-        &self.former_groups
+    pub(crate) fn former_groups(&self) -> Vec<FormerGroup> {
+        self.former_groups.lock().clone()
+    }
+
+    /// Stores the former groups that another member of this group knows.
+    pub(crate) async fn add_former_groups(&self, others: Vec<FormerGroup>) -> Result<(), DbError> {
+        let known = self.former_groups();
+        let added = others.into_iter().filter(|other| !known.contains(other));
+        let all: Vec<_> =
+            known.iter().copied().chain(added).take(MAX_FORMER_GROUPS.max(known.len())).collect();
+        if all != known {
+            let stored = all.clone();
+            let write = move |db: &Arc<Db>| {
+                db.write(Durability::Immediate, |txn| put_meta(txn, meta::FORMER_GROUPS, &stored))
+            };
+            blocking(&self.db, write).await?;
+            *self.former_groups.lock() = all;
+        }
+        Ok(())
     }
 
     pub(crate) fn given_up_by(&self) -> Option<u64> {

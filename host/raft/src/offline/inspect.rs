@@ -120,6 +120,15 @@ impl Examiner<'_> {
         let membership = self.check_log(&bounds)?;
         self.check_bounds(&bounds);
         self.check_membership(&membership, &bounds)?;
+        if let Some(Some(member)) = self.meta::<Option<u64>>(meta::GIVEN_UP_BY)? {
+            self.findings.push(Finding {
+                kind: FindingKind::Membership,
+                description: format!("its group was given up by `muster raft recover` on member {member}"),
+                remedy: "Move the data directory to a safe place, and start the node, which then joins that \
+                         member. Recover this node only to discard the recovered cluster's data."
+                    .into(),
+            });
+        }
         self.check_rows()?;
         match snapshot_file {
             Some((record, file)) if record.covers.last == bounds.applied.last => self.check_snapshot(&file),

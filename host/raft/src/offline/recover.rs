@@ -3,7 +3,7 @@
 use super::inspect::examine;
 use super::report::{Finding, FindingKind};
 use crate::error::OpenError;
-use crate::membership::group::RaftGroupId;
+use crate::membership::group::{FormerGroup, RaftGroupId};
 use crate::schema::records::{AppliedRecord, Member, MembershipRecord, StoredMembershipRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::state::recovery::{applied_index, apply_until};
@@ -114,7 +114,7 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
     let group = RaftGroupId::generate();
     let address = members.iter().find(|member| member.id == node).map(|member| member.address.clone());
     let membership = MembershipRecord::single_voter(node, address.unwrap_or_else(|| UNKNOWN_ADDRESS.into()));
-    let last = reset_group(&db, group, membership)?
+    let last = reset_group(&db, node, group, membership)?
         .ok_or_else(|| RecoverError::Uninitialized { path: owned_path() })?;
     db.close()?;
     let unconfirmed = last.saturating_sub(confirmed.unwrap_or(0));
@@ -123,13 +123,18 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
 
 /// Purges the log and makes `membership` the membership of `group`. Returns the last applied index. The node
 /// builds a snapshot at its next start.
-fn reset_group(db: &Db, group: RaftGroupId, membership: MembershipRecord) -> Result<Option<u64>, DbError> {
+fn reset_group(
+    db: &Db,
+    node: u64,
+    group: RaftGroupId,
+    membership: MembershipRecord,
+) -> Result<Option<u64>, DbError> {
     let Some(last) = db.read(get_applied)?.last else { return Ok(None) };
     let covers =
         AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };
     let former_groups = db.read(|txn| {
-        let mut groups: Vec<RaftGroupId> = get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default();
-        groups.extend(get_meta::<RaftGroupId>(txn, meta::GROUP)?);
+        let mut groups: Vec<FormerGroup> = get_meta(txn, meta::FORMER_GROUPS)?.unwrap_or_default();
+        groups.extend(get_meta(txn, meta::GROUP)?.map(|group| FormerGroup { group, by: node }));
         Ok(groups)
     })?;
     // One transaction: a crash leaves the old group or the new one.

@@ -57,8 +57,8 @@ pub(crate) mod meta {
     pub(crate) const BOOTSTRAPPED: &str = "founded";
     /// Set if a recovery has given this node a new group. Releases before 0.6.0 did not set it.
     pub(crate) const RECOVERED: &str = "recovered";
-    /// The groups that recoveries on this node have given up, `Vec<RaftGroupId>`. Releases before 0.8.0 did
-    /// not record them.
+    /// The groups that were given up for this node's group, `Vec<FormerGroup>`. Releases before 0.8.0 did not
+    /// record them.
     pub(crate) const FORMER_GROUPS: &str = "former-groups";
     /// The member whose recovery has given up this node's group, `Option<u64>`.
     pub(crate) const GIVEN_UP_BY: &str = "given-up-by";

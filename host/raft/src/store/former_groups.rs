@@ -1,15 +1,26 @@
-//! Makes a recovery stand: the recovered node knows the group that it has left, and that group's members
+//! Makes a recovery stand: the members of the new group know the former one, and that group's members
 //! remember that it was given up.
 
-use crate::membership::group::RaftGroupId;
+use crate::membership::group::FormerGroup;
 use crate::membership::identity::{IdentityError, IdentityRejection};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
 
 impl Store {
-    /// Returns the groups that recoveries on this node have given up.
-    pub fn former_groups(&self) -> &[RaftGroupId] {
+    /// Returns the groups that recoveries have given up for this node's group.
+    pub fn former_groups(&self) -> Vec<FormerGroup> {
         self.0.context.network.group.former_groups()
+    }
+
+    /// Stores the [`Store::former_groups`] of another member of this node's group.
+    ///
+    /// # Errors
+    /// Returns [`IdentityError::Storage`] if they cannot be stored.
+    pub fn add_former_groups(&self, groups: Vec<FormerGroup>) -> BoxFuture<'_, Result<(), IdentityError>> {
+        Box::pin(async move {
+            let stored = self.0.context.network.group.add_former_groups(groups).await;
+            stored.map_err(|error| IdentityError::Storage(error.to_string()))
+        })
     }
 
     /// Returns the member whose recovery has given up this node's group.

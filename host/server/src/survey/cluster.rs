@@ -135,9 +135,14 @@ const fn connection_advice(failure: &ConnectFailure) -> &'static str {
             "stop it, move its data directory to a safe place, and start it again; see \"Recover from the \
              loss of a quorum\" in the manual"
         }
+        ConnectFailure::FormerGroupServes => {
+            "if this node runs on a copy of a member's data, stop this node and leave that one alone. \
+             Otherwise stop that one, which may accept writes that this cluster never gets; see \"Recover \
+             from the loss of a quorum\" in the manual"
+        }
         ConnectFailure::Recovered => {
-            "that member has the data that counts. Stop each of the others, move its data directory to a \
-             safe place, and start it again"
+            "that group has the data that counts. Stop each member of the former group, move its data \
+             directory to a safe place, and start it again"
         }
         ConnectFailure::AddressTaken(_) | ConnectFailure::AddressUnreachable(_) => {
             "it is not admitted; set its node.address to an address that leads to it, and restart it"

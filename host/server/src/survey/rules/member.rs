@@ -70,7 +70,12 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     if let Some(advice) = &member.advice {
         let is_foreign = matches!(
             member.failure,
-            Some(ConnectFailure::ForeignGroup(_) | ConnectFailure::FormerGroup | ConnectFailure::Recovered)
+            Some(
+                ConnectFailure::ForeignGroup(_)
+                    | ConnectFailure::FormerGroup
+                    | ConnectFailure::FormerGroupServes
+                    | ConnectFailure::Recovered
+            )
         );
         let code = if is_foreign { Code::GroupsDiffer } else { Code::MemberDown };
         return Problem::of_member(code, name, format!("{name} is not connected: {reason}"), advice)
