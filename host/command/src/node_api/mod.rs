@@ -239,12 +239,17 @@ impl NodeClient {
         RequestFailure { url, error: Box::new(error), hint }
     }
 
-    /// Names the HTTP port if the first request has met another protocol, as it does at the gRPC port.
+    /// Names the remedies if the first request has met another protocol: TLS, or that of the gRPC port.
     fn port_hint(&self, error: &NodeError) -> Option<String> {
         let is_first = !self.is_anonymous && !self.is_supported.initialized();
         let is_not_http = matches!(error, NodeError::Transport(error) if error.is_other_protocol());
         let port = self.url.port_u16().filter(|port| is_first && is_not_http && *port > GRPC_OFFSET)?;
-        Some(format!("; if {port} is the node's gRPC port, pass its HTTP port, {}", port - GRPC_OFFSET))
+        let tls = if self.url.scheme_str() == Some("https") {
+            ""
+        } else {
+            "; if the node has TLS, pass an https:// address with --server, and its CA with --ca"
+        };
+        Some(format!("{tls}; if {port} is the node's gRPC port, pass its HTTP port, {}", port - GRPC_OFFSET))
     }
 
     /// Sends a request. If a local node requires authentication, sends it again with the node's key file.
