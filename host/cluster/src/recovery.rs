@@ -36,7 +36,7 @@ impl ClusterHub {
         }
     }
 
-    /// Withdraws this node and fails if its group was given up for that of the dialled node that sent `hello`.
+    /// Withdraws this node and fails if its group was given up for that of the dialled node.
     pub(super) async fn ensure_not_recovered(&self, hello: &PeerHello) -> Result<(), DialError> {
         let own = hello.former_groups.iter().filter(|former| Some(former.group) == self.store().group());
         // A member that was removed decides nothing, nor does a copy of one that still runs in the group.
@@ -54,8 +54,8 @@ impl ClusterHub {
         Ok(())
     }
 
-    /// Releases before 0.8.0 did not record the former group, so a member's id and address must do. A restored
-    /// node can have both, so this withdraws only a member that has had no quorum since its start.
+    /// Releases before 0.8.0 did not record the former group, so a member's id and address must do. A
+    /// restored node can have both, so this withdraws only a member that has had no quorum since its start.
     fn was_recovered_by_earlier_release(&self, hello: &PeerHello) -> bool {
         let members = self.store().status().members;
         let address = to_raft_address(&hello.address);

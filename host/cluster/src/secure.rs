@@ -356,6 +356,9 @@ mod tests {
             sole_voter: None,
             awaits_members: false,
             is_unlisted_dial: false,
+            is_address_check: false,
+            former_groups: Vec::new(),
+            is_given_up: false,
         }
     }
 

@@ -86,8 +86,8 @@ impl CheckArgs {
             }
             (None, None) if self.batches.is_none() => {
                 return Err(Failure::failed(format!(
-                    "cluster {} has no check of its own; name a type, such as TCP. If `muster check list` shows \
-                     a binding for it, change that with `muster check bind` instead",
+                    "cluster {} has no check of its own; name a type, such as TCP. If `muster check list` \
+                     shows a binding for it, change that with `muster check bind` instead",
                     self.cluster
                 )));
             }
