@@ -13,7 +13,7 @@ use super::secure::PeerHello;
 enum Occupant {
     Expected,
     Other,
-    Nobody,
+    Unreachable,
 }
 
 impl ClusterHub {
@@ -31,14 +31,14 @@ impl ClusterHub {
         if !is_new || dialled == Some(address) {
             return Ok(());
         }
-        // The founders of a group replace nobody. They may know each other only under other names.
+        // The founders of a group replace no member. They may know each other only under other names.
         let may_be_unreachable =
             is_voter(status.node_id) != Some(true) && !self.options().members.is_listed(address);
         match self.find_occupant(address, hello.incarnation).await {
             Occupant::Expected => Ok(()),
             Occupant::Other => Err(ConnectFailure::AddressTaken(address.clone())),
-            Occupant::Nobody if may_be_unreachable => Ok(()),
-            Occupant::Nobody => Err(ConnectFailure::AddressUnreachable(address.clone())),
+            Occupant::Unreachable if may_be_unreachable => Ok(()),
+            Occupant::Unreachable => Err(ConnectFailure::AddressUnreachable(address.clone())),
         }
     }
 
@@ -51,7 +51,7 @@ impl ClusterHub {
             Occupant::Expected => false,
             Occupant::Other => true,
             // Not every network lets a node dial itself. But a list does not name one node twice.
-            Occupant::Nobody => members.is_listed(address) && !members.aliases().is_empty(),
+            Occupant::Unreachable => members.is_listed(address) && !members.aliases().is_empty(),
         }
     }
 
@@ -61,7 +61,7 @@ impl ClusterHub {
         match self.connect(address, as_check).await {
             Ok((found, ..)) if found.incarnation == expected_incarnation => Occupant::Expected,
             Ok(_) | Err(DialError::Misconfigured(_)) => Occupant::Other,
-            Err(DialError::Other(_)) => Occupant::Nobody,
+            Err(DialError::Other(_)) => Occupant::Unreachable,
         }
     }
 }
