@@ -80,6 +80,8 @@ pub(crate) struct Coverage {
     /// Changes whenever earlier verdicts say nothing about the check.
     pub revision: ArcStr,
     pub readiness: bool,
+    /// Whether the service declares that it has one primary.
+    pub single_primary: bool,
     /// The binding's default for the service; 0 if it has none.
     pub protect_threshold: f32,
 }
@@ -189,6 +191,11 @@ impl CheckDetails {
     pub fn awaits_readiness(&self) -> bool {
         self.newcomer.as_ref().is_some_and(|newcomer| newcomer.readiness)
             && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness)
+    }
+
+    /// Returns whether it has never passed in a service that has one primary, and so may be a replica.
+    pub(crate) fn awaits_role(&self) -> bool {
+        self.passed.is_empty() && self.local.coverage.as_ref().is_some_and(|coverage| coverage.single_primary)
     }
 
     /// Returns whether it is a newcomer under `--readiness` that has failed a probe of its current check.

@@ -73,6 +73,11 @@ impl Instance {
         }
     }
 
+    /// Returns whether it must pass its check before it gets calls beside an instance that has passed.
+    pub(crate) fn awaits_admission(&self) -> bool {
+        self.check.awaits_readiness() || (self.healthy && self.check.awaits_role())
+    }
+
     /// Returns whether operators and its client let consumers call it. Only such instances count for the
     /// state of their service.
     pub fn is_in_service(&self) -> bool {

@@ -202,8 +202,12 @@ impl Night {
                 let check = new.check.with(|check| {
                     check.newcomer =
                         Some(Newcomer { revision: "a".into(), readiness: false, has_failed: false });
-                    check.local.coverage =
-                        Some(Coverage { revision: "a".into(), readiness: false, protect_threshold: 0.0 });
+                    check.local.coverage = Some(Coverage {
+                        revision: "a".into(),
+                        readiness: false,
+                        single_primary: false,
+                        protect_threshold: 0.0,
+                    });
                 });
                 self.after(arrival, service, Step::Put(Instance { check, ..new.clone() }));
                 self.after(arrival + 3, service, Step::Fail(new.port));

@@ -170,6 +170,7 @@ impl HealthChecks {
         let coverage = Coverage {
             revision: revision(&selected),
             readiness: bound.is_some_and(|bound| bound.readiness),
+            single_primary: subject.expects_single_primary(),
             protect_threshold: bound.and_then(|bound| bound.protect_threshold).unwrap_or_default(),
         };
         let failure_stamp = match bound {

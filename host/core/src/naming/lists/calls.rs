@@ -67,7 +67,7 @@ impl<'a> Passes<'a> {
         let has_single_primary =
             stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
         let mut all = BTreeMap::<_, ProtocolPasses<'_>>::new();
-        for instance in instances.filter(|one| takes_calls(one) && !one.check.awaits_readiness()) {
+        for instance in instances.filter(|one| takes_calls(one) && !one.awaits_admission()) {
             let check = &instance.check;
             let passes = all.entry(protocol(instance)).or_default();
             passes.may_have_primary |= has_single_primary || check.has_role;
@@ -92,16 +92,15 @@ impl<'a> Passes<'a> {
         }
     }
 
-    /// Returns whether an instance that awaits readiness gets no calls.
+    /// Returns whether an instance that awaits admission gets no calls.
     fn hold_back(&self, instance: &Instance) -> bool {
         let check = &instance.check;
-        let Some((passes, newcomer)) = self.0.get(protocol(instance)).zip(check.newcomer.as_ref()) else {
-            return false;
-        };
+        let Some(passes) = self.0.get(protocol(instance)) else { return false };
         // Without a pass, its role is not known.
         if passes.may_have_primary {
             return true;
         }
+        let Some(newcomer) = &check.newcomer else { return false };
         if check.is_unverified && instance.healthy {
             return false;
         }
@@ -204,7 +203,7 @@ impl ServiceSnapshot {
             };
             let spared = copies(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
             let with_spared = LazyCell::new(|| self.passes_in(&ClusterFilter::All, Some(&spared)));
-            let held_back = copies(false, &|one| one.check.awaits_readiness() && with_spared.hold_back(one));
+            let held_back = copies(false, &|one| one.awaits_admission() && with_spared.hold_back(one));
             drop(with_spared);
             let coverages = self.instances.iter().filter_map(|one| one.check.local.coverage.as_ref());
             let bound_threshold = coverages.map(|coverage| coverage.protect_threshold).fold(0.0, f32::max);
@@ -282,7 +281,7 @@ impl ServiceSnapshot {
                 Calls::Excluded(ExclusionStep::ClusterFilter)
             } else if query.enabled_only && !instance.enabled {
                 Calls::Excluded(ExclusionStep::Disabled)
-            } else if instance.check.awaits_readiness() && passes.hold_back(instance) {
+            } else if instance.awaits_admission() && passes.hold_back(instance) {
                 Calls::Excluded(ExclusionStep::HeldBack)
             } else if instance.healthy {
                 Calls::Served

@@ -37,7 +37,7 @@ pub(in crate::naming) struct ListDraft {
 
 /// Returns whether the listing of an instance depends on the other instances.
 pub(super) fn is_dependent(instance: &Instance) -> bool {
-    !instance.healthy || instance.check.awaits_readiness()
+    !instance.healthy || instance.awaits_admission()
 }
 
 impl ListDraft {

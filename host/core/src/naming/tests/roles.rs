@@ -43,6 +43,20 @@ fn each_change_of_role_takes_one_check() {
 }
 
 #[test]
+fn writers_get_no_new_server_until_its_role_is_known() {
+    let mut node = pair(SINGLE_PRIMARY);
+    node.register_persistent(persistent(3));
+    assert_eq!(shown(&node), [1]);
+    for (outcome, facts) in [(Inconclusive, &[][..]), (Failed, REPLICA)] {
+        check(&mut node, 3, outcome, facts);
+        assert_eq!(shown(&node), [1]);
+    }
+    check(&mut node, 1, FailedNow, &[]);
+    check(&mut node, 3, Passed, PRIMARY);
+    assert_eq!(shown(&node), [3]);
+}
+
+#[test]
 fn protection_revives_neither_the_replica_nor_the_dead_primary() {
     let mut node = pair(&[]);
     node.propose(Command::UpdateService {
