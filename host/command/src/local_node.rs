@@ -4,10 +4,11 @@
 //! at any time.
 
 use crate::Failure;
+use http::Uri;
 use muster_base::atomic_file::{self, Fsync};
 use muster_settings::{Settings, discover_data_dir, is_container};
 use serde::{Deserialize, Serialize};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};
@@ -15,15 +16,27 @@ use std::{fs, io};
 /// The path in a node's URL that stands for an empty context path. An empty path means `/nacos`.
 pub const NO_CONTEXT_PATH: &str = "/.";
 const ENDPOINT_FILE: &str = "muster.endpoint";
+const DEFAULT_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8848);
 
-/// Returns the default of `--server`. It is the local node's only in the container image: elsewhere, scripts
-/// rely on the fixed address, and a machine may run several nodes.
+/// The node that commands contact by default. Outside the container image it must have the default address,
+/// because scripts rely on that address, and a machine may run several nodes.
+static DEFAULT_NODE: LazyLock<Option<Endpoint>> = LazyLock::new(|| {
+    Endpoint::discover(None).ok().filter(|endpoint| is_container() || endpoint.address == DEFAULT_ADDRESS)
+});
+
+/// Returns the default of `--server`.
 pub fn default_url() -> &'static str {
     static URL: LazyLock<String> = LazyLock::new(|| {
-        let endpoint = is_container().then(|| Endpoint::discover(None).ok()).flatten();
-        endpoint.map_or_else(|| "http://127.0.0.1:8848/nacos".to_owned(), |endpoint| endpoint.url())
+        DEFAULT_NODE.as_ref().map_or_else(|| format!("http://{DEFAULT_ADDRESS}/nacos"), Endpoint::url)
     });
     &URL
+}
+
+/// Returns the certificate file of the default node, if `url` is that node's and the file is readable.
+pub(crate) fn own_certificate(url: &Uri) -> Option<&'static Path> {
+    let is_addressed = |node: &&Endpoint| url.authority().is_some_and(|to| *to == *node.address.to_string());
+    let certificate = DEFAULT_NODE.as_ref().filter(is_addressed)?.certificate.as_deref()?;
+    fs::File::open(certificate).is_ok().then_some(certificate)
 }
 
 /// The route from this machine to a node's HTTP port.
@@ -34,6 +47,9 @@ pub struct Endpoint {
     pub context_path: String,
     pub requires_tls: bool,
     pub requires_certificate: bool,
+    /// The file of the certificate that the port presents.
+    #[serde(default)]
+    pub certificate: Option<PathBuf>,
 }
 
 impl Endpoint {
@@ -45,6 +61,7 @@ impl Endpoint {
             context_path: settings.http.context_path.clone(),
             requires_tls: tls.enabled && !tls.plaintext,
             requires_certificate: tls.mutual,
+            certificate: tls.certificate.as_deref().and_then(|file| std::path::absolute(file).ok()),
         }
     }
 

@@ -247,7 +247,7 @@ fn health_and_local_commands_do_not_depend_on_newer_settings() {
 }
 
 #[test]
-fn health_uses_tls_where_the_node_requires_it() {
+fn local_commands_use_tls_where_the_node_requires_it() {
     let files = TlsFiles::new();
     let config = Config::new()
         .set("http.tls", "enabled", "true")
@@ -262,7 +262,14 @@ fn health_uses_tls_where_the_node_requires_it() {
     let settings = node.directory().join("muster.toml").display().to_string();
     let health = ["health", "--timeout", "60s", "--config", &settings];
     assert_outcome(&[], &health, 1, "pass a client certificate with --cert");
-    assert_outcome(&[("MUSTER_CERT", &files.path("both.pem"))], &health, 0, "ready");
+    let identity = files.path("both.pem");
+    assert_outcome(&[("MUSTER_CERT", &identity)], &health, 0, "ready");
+
+    // Only the container image follows a node to another port than the default.
+    let local = [("MUSTER_CONTAINER", "true"), ("MUSTER_CONFIG", &settings), ("MUSTER_CERT", &identity)];
+    assert_outcome(&local, &["raft", "status"], 0, "leader");
+    files.write("server.pem", &muster_tests::tls::issue(&files.issuer).0.pem());
+    assert_outcome(&local, &["raft", "status"], 2, "pass the CA certificate with --ca");
 }
 
 #[test]

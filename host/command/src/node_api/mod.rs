@@ -43,7 +43,7 @@ const DEFAULT_CONTEXT_PATH: &str = "/nacos";
 #[derive(Clone, Debug, clap::Args)]
 pub struct NodeClient {
     /// URL of the node: `http://HOST:PORT` or `https://HOST:PORT`, plus its http.context-path if that is not
-    /// /nacos (`/.` for none). In the container image, the default follows the node's settings
+    /// /nacos (`/.` for none). On a node's machine, the default follows its settings
     #[arg(
         long = "server",
         value_name = "URL",
@@ -329,7 +329,8 @@ impl NodeClient {
             return Ok(client);
         }
         let is_secure = self.url.scheme_str() == Some("https");
-        let tls = is_secure.then(|| Tls::load(self.ca.as_deref(), self.cert.as_deref())).transpose()?;
+        let trusted = self.ca.as_deref().or_else(|| local_node::own_certificate(&self.url));
+        let tls = is_secure.then(|| Tls::load(trusted, self.cert.as_deref())).transpose()?;
         Ok(self.http.get_or_init(|| Client::new(tls)))
     }
 }
