@@ -107,7 +107,7 @@ fn lists(list: Option<&ListPresence>) -> String {
     match list {
         Some(ListPresence { shown: true, .. }) => "shown".into(),
         Some(ListPresence { left_out_by: Some(ListStepKind::HeldBack), .. }) => {
-            "not shown: held back until its first pass (--readiness)".into()
+            "not shown: held back until its first pass".into()
         }
         Some(ListPresence { left_out_by: Some(step), .. }) => format!("not shown: {}", step.as_str()),
         _ => "not published yet".into(),
@@ -120,7 +120,7 @@ pub(super) fn protection(protection: Option<&ProtectionState>) -> String {
         return format!("not evaluated ({})", protection.map_or("none", |protection| &protection.mode));
     };
     let ThresholdComparison { threshold, healthy, of } = comparison;
-    let compared = format!("{healthy} of {of} are healthy, threshold {threshold:.2} ({mode})");
+    let compared = format!("{healthy} of {of} count as healthy, threshold {threshold:.2} ({mode})");
     if *reached { format!("reached, all are shown as healthy: {compared}") } else { compared }
 }
 
@@ -243,7 +243,7 @@ mod tests {
             "instance    10.0.0.5:3306 of cluster DEFAULT",
             "health      unhealthy; clients still get it, because too few instances are healthy (protection threshold)",
             "overrides   unknown: the node runs an older release",
-            "protection  reached, all are shown as healthy: 1 of 3 are healthy, threshold 0.50 (nacos)",
+            "protection  reached, all are shown as healthy: 1 of 3 count as healthy, threshold 0.50 (nacos)",
             "checked     by TCP, every 1.0 s",
             "verdicts    passed tcp.connected once, 1.0 s ago",
             "            failed tcp.timed-out 4 times, 10.0 s to 2.5 s ago",
