@@ -74,8 +74,9 @@ export function healthyShare({
   disabled,
   standby,
   lost,
+  heldBack,
 }: Service): [healthy: number, expected: number] {
-  return [healthy, total - disabled - (standby ?? 0) + (lost ?? 0)];
+  return [healthy - (heldBack ?? 0), total - disabled - (standby ?? 0) + (lost ?? 0)];
 }
 
 /** Leaves a text alone that begins with a name, such as `role=replica`. */
