@@ -11,9 +11,9 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a primary that returns while another is healthy, in a service that declares a single one: it has
-    /// probably been replaced, and would lose the writes that it accepts. The verdict has no role, so no
-    /// client selects it by that.
+    /// Fails a primary that returns or arrives while another is healthy, in a service that declares a single
+    /// one: it has probably been replaced or has yet to become a replica, and would lose the writes that it
+    /// accepts. The verdict has no role, so no client selects it by that.
     ///
     /// An instance that was last seen in another role has been promoted, and is not held back.
     pub(super) fn hold_returning_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
@@ -23,10 +23,12 @@ impl HealthChecks {
             known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
         };
         let claims_primary = verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY);
-        let is_out_of_service = !subject.is_healthy() || subject.instance.check.awaits_readiness();
+        let check = &subject.instance.check;
+        let is_new = check.awaits_role() && self.published_facts(subject).get(KEY_ROLE).is_none();
+        let is_out_of_service = !subject.is_healthy() || check.awaits_readiness() || is_new;
         let is_returning_primary = claims_primary && is_out_of_service && !was_promoted();
         if is_returning_primary && subject.expects_single_primary() && subject.has_other_primary() {
-            let message = "the server has returned as a primary, but another instance is the primary";
+            let message = "the server acts as a primary, but another instance already is the primary";
             *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
         }
     }

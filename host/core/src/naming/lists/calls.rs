@@ -67,8 +67,15 @@ impl<'a> Passes<'a> {
         let has_single_primary =
             stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
         let mut all = BTreeMap::<_, ProtocolPasses<'_>>::new();
-        for instance in instances.filter(|one| takes_calls(one) && !one.awaits_admission()) {
+        for instance in instances.filter(|one| !one.awaits_admission()) {
             let check = &instance.check;
+            if !takes_calls(instance) {
+                // The check tells roles apart, so no primary is better for writers than a possible replica.
+                if has_single_primary && (check.has_role || instance.health() == Health::Standby) {
+                    all.entry(protocol(instance)).or_default().may_have_primary = true;
+                }
+                continue;
+            }
             let passes = all.entry(protocol(instance)).or_default();
             passes.may_have_primary |= has_single_primary || check.has_role;
             if check.is_unverified {

@@ -51,7 +51,13 @@ fn writers_get_no_new_server_until_its_role_is_known() {
         check(&mut node, 3, outcome, facts);
         assert_eq!(shown(&node), [1]);
     }
+    node.register_persistent(persistent(4));
+    check(&mut node, 4, Passed, PRIMARY);
+    assert_eq!(shown(&node), [1], "an empty server is a primary until it is made a replica");
+
+    node.register_persistent(persistent(5));
     check(&mut node, 1, FailedNow, &[]);
+    assert_eq!(shown(&node), [0_u16; 0]);
     check(&mut node, 3, Passed, PRIMARY);
     assert_eq!(shown(&node), [3]);
 }
