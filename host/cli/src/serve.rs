@@ -62,16 +62,16 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     let node = started.map_err(|error| {
         if error.is_caused_by_settings() { Failure::usage(error) } else { Failure::failed(error) }
     })?;
-    let mut endpoint = EndpointFile::create(&settings, node.http());
+    let reloader = node.reloader();
+    let mut endpoint = EndpointFile::create(&settings, node.http(), reloader.http_certificate());
     print_line(node.ready_line());
     let status = node.status();
     let naming = node.naming();
     systemd.ready(&status);
-    let reloader = node.reloader();
     let reload = async || {
         systemd.reloading();
         let settings = reloader.reload().await;
-        endpoint.update_tls(&settings);
+        endpoint.update_tls(&settings, reloader.http_certificate());
         // Last, so that the result is logged at the previous level.
         log.reload(&settings.log);
         systemd.reloaded();

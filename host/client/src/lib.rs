@@ -18,7 +18,7 @@ pub mod verifier;
 pub use body::Body;
 pub use connect::{address, connect_tcp};
 pub use error::Error;
-pub use tls::{CertificateError, Tls};
+pub use tls::{CertificateError, Tls, read_certificates};
 
 use bytes::Bytes;
 use connect::Connector;

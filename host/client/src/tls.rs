@@ -24,7 +24,11 @@ fn invalid<E: fmt::Display>(path: &Path) -> impl Fn(E) -> CertificateError {
     move |error| CertificateError { path: path.to_owned(), reason: error.to_string() }
 }
 
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+/// Reads the certificates in a PEM file.
+///
+/// # Errors
+/// Fails if the file is unreadable or has none.
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let certificates: Vec<_> =
         CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(invalid(path))?;
     if certificates.is_empty() {

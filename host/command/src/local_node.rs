@@ -32,11 +32,15 @@ pub fn default_url() -> &'static str {
     &URL
 }
 
-/// Returns the certificate file of the default node, if `url` is that node's and the file is readable.
-pub(crate) fn own_certificate(url: &Uri) -> Option<&'static Path> {
+/// Returns the certificate of the default node in DER, if `url` is that node's.
+pub(crate) fn own_certificate(url: &Uri) -> Option<Vec<u8>> {
     let is_addressed = |node: &&Endpoint| url.authority().is_some_and(|to| *to == *node.address.to_string());
-    let certificate = DEFAULT_NODE.as_ref().filter(is_addressed)?.certificate.as_deref()?;
-    fs::File::open(certificate).is_ok().then_some(certificate)
+    // A node that is still starting has recorded none.
+    let configured = || {
+        let file = Settings::discover(None).ok()?.http.tls.certificate?;
+        Some(muster_client::read_certificates(&file).ok()?.first()?.to_vec())
+    };
+    DEFAULT_NODE.as_ref().filter(is_addressed)?.certificate.clone().or_else(configured)
 }
 
 /// The route from this machine to a node's HTTP port.
@@ -47,9 +51,9 @@ pub struct Endpoint {
     pub context_path: String,
     pub requires_tls: bool,
     pub requires_certificate: bool,
-    /// The file of the certificate that the port presents.
+    /// The certificate that the port presents, in DER. Its file may have been replaced since.
     #[serde(default)]
-    pub certificate: Option<PathBuf>,
+    pub certificate: Option<Vec<u8>>,
 }
 
 impl Endpoint {
@@ -61,7 +65,7 @@ impl Endpoint {
             context_path: settings.http.context_path.clone(),
             requires_tls: tls.enabled && !tls.plaintext,
             requires_certificate: tls.mutual,
-            certificate: tls.certificate.as_deref().and_then(|file| std::path::absolute(file).ok()),
+            certificate: None,
         }
     }
 
@@ -91,17 +95,18 @@ pub struct EndpointFile {
 }
 
 impl EndpointFile {
-    pub fn create(settings: &Settings, bound: SocketAddr) -> Self {
+    pub fn create(settings: &Settings, bound: SocketAddr, certificate: Option<Vec<u8>>) -> Self {
         let path = settings.node.data_dir.join(ENDPOINT_FILE);
-        let file = Self { path, endpoint: Endpoint::new(settings, bound) };
+        let file = Self { path, endpoint: Endpoint { certificate, ..Endpoint::new(settings, bound) } };
         file.write();
         file
     }
 
     /// Records reloaded TLS settings. The address and the context path change only with a restart.
-    pub fn update_tls(&mut self, settings: &Settings) {
+    pub fn update_tls(&mut self, settings: &Settings, certificate: Option<Vec<u8>>) {
         let context_path = std::mem::take(&mut self.endpoint.context_path);
-        self.endpoint = Endpoint { context_path, ..Endpoint::new(settings, self.endpoint.address) };
+        self.endpoint =
+            Endpoint { context_path, certificate, ..Endpoint::new(settings, self.endpoint.address) };
         self.write();
     }
 

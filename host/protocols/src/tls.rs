@@ -145,6 +145,8 @@ pub struct TlsTerminator {
     acceptor: TlsAcceptor,
     plaintext: bool,
     section: &'static str,
+    /// The server's certificate, in DER.
+    certificate: Option<Vec<u8>>,
     /// When the server's certificate expires; `None` if that cannot be parsed.
     expiry: Option<Millis>,
 }
@@ -196,6 +198,7 @@ impl TlsTerminator {
         } else {
             builder.with_no_client_auth()
         };
+        let certificate = chain.first().map(|certificate| certificate.to_vec());
         let expiry = chain.first().and_then(expiry);
         let mut config = builder.with_single_cert(chain, key).map_err(key_mismatch)?;
         config.alpn_protocols = options.protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
@@ -203,6 +206,7 @@ impl TlsTerminator {
             acceptor: TlsAcceptor::from(Arc::new(config)),
             plaintext: options.plaintext,
             section,
+            certificate,
             expiry,
         })
     }
@@ -240,6 +244,11 @@ impl ReloadableTls {
     /// Replaces the configuration.
     pub fn replace(&self, tls: Option<TlsTerminator>) {
         self.0.store(tls.map(Arc::new));
+    }
+
+    /// Returns the current certificate in DER, or `None` without TLS.
+    pub fn certificate(&self) -> Option<Vec<u8>> {
+        self.get()?.certificate.clone()
     }
 
     /// Returns when the current certificate expires, or `None` without TLS.

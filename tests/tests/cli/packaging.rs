@@ -269,7 +269,11 @@ fn local_commands_use_tls_where_the_node_requires_it() {
     let local = [("MUSTER_CONTAINER", "true"), ("MUSTER_CONFIG", &settings), ("MUSTER_CERT", &identity)];
     assert_outcome(&local, &["raft", "status"], 0, "leader");
     files.write("server.pem", &muster_tests::tls::issue(&files.issuer).0.pem());
-    assert_outcome(&local, &["raft", "status"], 2, "pass the CA certificate with --ca");
+    assert_outcome(&local, &["raft", "status"], 0, "leader");
+
+    // Without the node's record, the file decides, and it is not the certificate of the port.
+    std::fs::remove_file(node.data().join("muster.endpoint")).expect("a record");
+    assert_outcome(&local, &["raft", "status"], 1, "pass the CA certificate with --ca");
 }
 
 #[test]

@@ -329,9 +329,18 @@ impl NodeClient {
             return Ok(client);
         }
         let is_secure = self.url.scheme_str() == Some("https");
-        let trusted = self.ca.as_deref().or_else(|| local_node::own_certificate(&self.url));
-        let tls = is_secure.then(|| Tls::load(trusted, self.cert.as_deref())).transpose()?;
+        let tls = is_secure.then(|| self.tls()).transpose()?;
         Ok(self.http.get_or_init(|| Client::new(tls)))
+    }
+
+    fn tls(&self) -> Result<Tls, NodeError> {
+        let tls = Tls::load(self.ca.as_deref(), self.cert.as_deref())?;
+        let own = self.ca.is_none().then(|| local_node::own_certificate(&self.url)).flatten();
+        // Only this certificate is trusted, so it need not name the local address.
+        Ok(match own.map(|certificate| muster_client::verifier::private(vec![certificate.into()], true)) {
+            Some(Ok(verifier)) => tls.with_verifier(verifier),
+            Some(Err(_)) | None => tls,
+        })
     }
 }
 

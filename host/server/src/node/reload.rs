@@ -86,6 +86,11 @@ struct PreparedSettings {
 }
 
 impl SettingsReloader {
+    /// Returns the certificate that the HTTP port presents, in DER.
+    pub fn http_certificate(&self) -> Option<Vec<u8>> {
+        self.tls.http.certificate()
+    }
+
     /// Reloads the settings and certificates, and reports the result in the log and the node's status.
     /// Returns the settings that are in use afterwards.
     pub async fn reload(&self) -> Arc<Settings> {
