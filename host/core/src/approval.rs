@@ -43,8 +43,8 @@ impl ApprovalRule {
 pub enum ApprovalRequired {
     /// A publish, with the role of the approvers.
     #[error(
-        "changes of {0} need approval by the role {1}. Propose the change in the console or with \
-         `muster config set --propose`, or use an account that [[config.approval]] exempts"
+        "changes of {0} need approval by the role {1}. Propose the change in the console or with the \
+         command's --propose, or use an account that [[config.approval]] exempts"
     )]
     Publish(ConfigKey, String),
     /// A deletion, with the role of the approvers.

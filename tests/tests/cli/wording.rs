@@ -20,7 +20,7 @@ fn errors_have_only_the_cause_and_the_fix() {
         ("service create web", "service DEFAULT_GROUP@@web already exists"),
         (
             "instance register web 127.0.0.5:81 --ephemeral",
-            "service DEFAULT_GROUP@@web has persistent instances, so it takes no ephemeral ones",
+            "service DEFAULT_GROUP@@web is for persistent instances, so it takes no ephemeral ones",
         ),
         ("instance register web 127.0.0.5:81 --weight 1e9", "the weight must be from 0.0 to 10000.0"),
         ("namespace create a/b", "the namespace ID a/b may have only letters, digits, - and _"),

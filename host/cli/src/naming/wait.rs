@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request. Behind a load balancer, the next one may reach a member that works.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const NO_RESPONSE: &str = "the node does not respond";
+const NO_RESPONSE: &str = "the node does not respond in time, or has no quorum";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct WaitArgs {

@@ -25,10 +25,10 @@ fn describe(reason: &ErrorReason) -> Option<String> {
             format!("service {service} still has instances; deregister them first")
         }
         ErrorReason::ServiceIsPersistent { service } => {
-            format!("service {service} has persistent instances, so it takes no ephemeral ones")
+            format!("service {service} is for persistent instances, so it takes no ephemeral ones")
         }
         ErrorReason::ServiceIsEphemeral { service } => {
-            format!("service {service} has ephemeral instances, so it takes no persistent ones")
+            format!("service {service} is for ephemeral instances, so it takes no persistent ones")
         }
         ErrorReason::ServiceExists { service } => format!("service {service} already exists"),
         ErrorReason::ServiceNotFound { service } => format!("there is no service {service}"),

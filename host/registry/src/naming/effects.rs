@@ -117,8 +117,9 @@ impl EffectExecutors {
                 }
                 Effect::Loaded => self.links.iter().for_each(MemberLinks::notify_loaded),
                 Effect::Probe(job) => {
-                    if self.probes.try_send(job).is_err() {
-                        tracing::error!("probe not started: the queue is full or closed");
+                    // The queue is closed only during a shutdown.
+                    if let Err(mpsc::error::TrySendError::Full(_)) = self.probes.try_send(job) {
+                        tracing::error!("probe not started: the queue is full");
                     }
                 }
                 Effect::RequestOpinions { job, members } => {
