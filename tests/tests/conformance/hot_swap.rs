@@ -261,9 +261,9 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
     watcher.assert_no_flips();
 }
 
-/// A quarantined version gives no verdicts to compare with, so shadow would never end.
+/// A quarantined version gives no verdicts to compare with, so the instances' health stands in for them.
 #[test]
-fn fix_for_a_quarantined_check_is_compared_on_the_test_cases_and_ends_the_quarantine() {
+fn fix_for_a_quarantined_check_is_compared_before_it_ends_the_quarantine() {
     let (dir, upload_dir) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
     let config = config(dir.path()).set("plugins.rollout", "shadow-runs", "1");
     let (node, target) = (Node::with(config), LineTarget::open(LineScript::Hang));
@@ -278,10 +278,18 @@ fn fix_for_a_quarantined_check_is_compared_on_the_test_cases_and_ends_the_quaran
     assert_eq!(healthy_count(&node), 0);
     assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
     let (succeeded, output) = install("connects");
-    assert!(succeeded && !output.contains("shadow"), "{output}");
+    assert!(succeeded, "{output}");
     eventually(COMMAND_TIMEOUT, || {
         ensure(healthy_count(&node) == usize::from(INSTANCES), || healthy_count(&node).to_string())
     });
+
+    // To the node, a closed port is the same as a wrong version that fails every instance.
+    plugin_ok(&node, &["quarantine", "guest"]);
+    let watcher = HealthWatcher::start(&node);
+    drop(target);
+    let (succeeded, output) = install("counts_calls");
+    assert!(!succeeded && output.contains("paused") && output.contains("would be unhealthy"), "{output}");
+    watcher.assert_no_flips();
 }
 
 /// The candidate validates each service's settings before it probes any instance.

@@ -64,6 +64,8 @@ pub struct ProbeJob {
     pub followers: Vec<TargetId>,
     /// The instance to probe.
     pub target: Arc<Target>,
+    /// Its committed health.
+    pub is_healthy: bool,
     /// The checker and its settings.
     pub checker: Arc<CheckerSettings>,
     /// Timeout of the probe.

@@ -84,8 +84,12 @@ impl ObservedProbe {
     }
 
     fn count(&self, trial: &Trial, active: &CheckAttempt, other: Option<&CheckAttempt>) -> Finding {
-        let (candidate, baseline) =
-            if trial.state.is_probation() { (Some(active), other) } else { (other, Some(active)) };
+        let stand_in = other.and_then(|other| self.stand_in(active, other));
+        let (candidate, baseline) = if trial.state.is_probation() {
+            (Some(active), other)
+        } else {
+            (other, Some(stand_in.as_ref().unwrap_or(active)))
+        };
         let Some(call) = candidate.and_then(|attempt| self.trial_call(attempt)) else {
             return Finding::Other;
         };
@@ -109,6 +113,24 @@ impl ObservedProbe {
             baseline.and_then(|attempt| self.trial_call(attempt)),
             describe,
         )
+    }
+
+    /// Returns the result that stands in for an active version that an operator has quarantined. It differs
+    /// from the candidate's only if that malfunctions, or would fail a healthy instance.
+    fn stand_in(&self, active: &CheckAttempt, candidate: &CheckAttempt) -> Option<CheckAttempt> {
+        let CheckAttempt::Called { result: Err(error @ PluginError::Disabled { .. }), .. } = active else {
+            return None;
+        };
+        let CheckAttempt::Called { elapsed, .. } = *candidate else { return None };
+        let is_healthy = self.job.is_healthy;
+        let verdict = match comparable_verdict(candidate)? {
+            Ok(verdict) if !(is_healthy && verdict.outcome.is_failure()) => verdict.into_owned(),
+            _ => {
+                let outcome = if is_healthy { Outcome::Passed } else { Outcome::Failed };
+                Verdict::from_host(outcome, error.code(), "it is quarantined, so this is the current health")
+            }
+        };
+        Some(CheckAttempt::Called { result: Ok(verdict), elapsed, state: Vec::new(), is_shareable: false })
     }
 
     fn trial_call<'a>(&self, attempt: &'a CheckAttempt) -> Option<TrialCall<'a>> {

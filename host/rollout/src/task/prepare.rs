@@ -168,7 +168,7 @@ impl RolloutTask {
         (digests, role): (VersionId, TrialRole),
         is_unreviewed: bool,
     ) -> Result<PreparationStep, String> {
-        let mut users = self.users(identity);
+        let users = self.users(identity);
         match role {
             TrialRole::File => return Ok(PreparationStep::Validate(version, None, users)),
             TrialRole::CatchUp(_) if self.is_provisional_lookup(identity) => {
@@ -184,7 +184,6 @@ impl RolloutTask {
         let mut incumbent = self.incumbent(identity);
         if incumbent.as_ref().is_some_and(PluginVersion::is_disabled) {
             // A quarantined version gives no live verdicts, but a copy of it can run the test cases.
-            users.has_instances = false;
             let active = self.store.get(identity).and_then(|entry| entry.active.as_ref());
             incumbent = self.load(identity, active).await.ok().or(incumbent);
         } else if !is_unreviewed {

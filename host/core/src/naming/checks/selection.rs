@@ -67,6 +67,7 @@ impl ResolvedCheck {
             id,
             followers: Vec::new(),
             target: Arc::new(self.selected.target(subject.service.key, subject.instance)),
+            is_healthy: subject.is_healthy(),
             checker: self.checker.clone(),
             lateness,
             state,
