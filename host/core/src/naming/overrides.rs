@@ -8,7 +8,7 @@ use crate::time::Millis;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Time for which the removal of a deregistered instance's overrides is repeated.
+/// Time for which the removal of a deregistered instance's overrides is repeated, while it can be committed.
 const END_RETRY_TIME: Millis = Millis::from_secs(60);
 
 /// The overrides of a deregistered instance, until their removal is committed.
@@ -126,13 +126,14 @@ impl Naming {
 
     /// Repeats the removals that are still not committed, since the leader may have lost a proposal.
     pub(super) fn retry_ending_overrides(&mut self, now: Millis) {
-        self.ending_overrides.retain(|_, ending| now.since(ending.since) < END_RETRY_TIME);
         // A member that is behind may have missed both the removal and a later override.
-        if self.fitness.is_fresh() {
-            let removals =
-                self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
-            self.effects.extend(removals.collect::<Vec<_>>());
+        if !self.fitness.is_fresh() {
+            return self.ending_overrides.values_mut().for_each(|ending| ending.since = now);
         }
+        self.ending_overrides.retain(|_, ending| now.since(ending.since) < END_RETRY_TIME);
+        let removals =
+            self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
+        self.effects.extend(removals.collect::<Vec<_>>());
     }
 
     /// Gives up the removal of an instance's overrides once `overlay` has other ones, or none.

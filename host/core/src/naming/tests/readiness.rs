@@ -149,6 +149,25 @@ fn lost_end_of_a_drain_is_repeated_until_the_overrides_change() {
 }
 
 #[test]
+fn drain_ends_after_a_long_loss_of_the_quorum() {
+    let mut node = node(readiness("HTTP"));
+    let metadata_id = at(1).metadata_id();
+    let overlay = Some(Overlay { enabled: Some(false), ..Overlay::default() });
+    node.propose(Command::SetOverlay { service: web(), metadata_id, overlay });
+    node.drops_proposals = true;
+    node.step(|naming, now| naming.set_fitness(now, Fitness { has_quorum: false, ..Fitness::FIT }));
+    node.step(|naming, now| naming.deregister(now, &connection(1), &web()));
+    node.publish(3, vec![at(1)]);
+    node.run_to(node.now.0 + 120_000);
+    assert!(!node.instance(1).enabled);
+
+    node.drops_proposals = false;
+    node.step(|naming, now| naming.set_fitness(now, Fitness::FIT));
+    node.run_to(node.now.0 + 10_000);
+    assert!(node.instance(1).enabled);
+}
+
+#[test]
 fn cold_start_is_down_after_two_minutes_despite_restarts() {
     let mut node = TestNode::new(NamingOptions::default());
     node.bind(namespace(), Some(readiness("HTTP")));
