@@ -67,16 +67,19 @@ export function retireCommand({
   return ['muster', 'service', 'retire', ...selection].map(shellQuote).join(' ');
 }
 
-/** Returns the healthy instances out of those that there should be: with the lost ones, without standbys. */
+/**
+ * Returns the healthy instances, without the pending ones, out of those that there should be: with the lost
+ * ones, without standbys.
+ */
 export function healthyShare({
   healthy,
   total,
   disabled,
   standby,
   lost,
-  heldBack,
+  pending,
 }: Service): [healthy: number, expected: number] {
-  return [healthy - (heldBack ?? 0), total - disabled - (standby ?? 0) + (lost ?? 0)];
+  return [healthy - (pending ?? 0), total - disabled - (standby ?? 0) + (lost ?? 0)];
 }
 
 /** Leaves a text alone that begins with a name, such as `role=replica`. */

@@ -22,14 +22,14 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
   const [dialog, setDialog] = useState<'add' | 'delete'>();
   const close = (): void => setDialog(undefined);
   const missing = useWritePermission(id);
-  const [, expected] = healthyShare(service);
+  const [healthy, expected] = healthyShare(service);
   const state = serviceState(service);
   const pending = service.pending ?? 0;
   const tone = pending > 0 && state === 'healthy' ? 'accent' : SERVICE_TONES[state];
   const isNamed = ['down', 'starting', 'unknown', 'idle', 'missed'].includes(state);
   const counts = dotted(
     isNamed && health[state],
-    expected > 0 && t.healthyOf(service.healthy - pending, expected),
+    expected > 0 && t.healthyOf(healthy, expected),
     service.status === 'empty' && health.lack(service.total),
     !!service.standby && health.standbyCount(service.standby),
     !!service.unready && health.unreadyCount(service.unready),
