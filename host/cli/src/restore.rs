@@ -2,9 +2,11 @@
 
 use super::backup::{describe_backup, describe_keys};
 use super::raft::{DataDirArgs, lock_failure};
-use super::{Failure, eprint_line, exit, print_line};
+use super::{Failure, eprint_line, exit, print_line, warn};
 use muster_access::key_backup;
 use muster_base::secret::Secret;
+use muster_base::shell;
+use muster_core::ServiceKey;
 use muster_core::persist::RowChange;
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
@@ -18,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 /// Rows between progress messages.
 const PROGRESS_INTERVAL_ROWS: u64 = 100_000;
+const MAX_NAMED_INSTANCES: usize = 20;
 const READ_BUFFER_BYTES: usize = 1 << 20;
 /// Marker file that exists while a restore is in progress.
 const UNFINISHED_MARKER: &str = "muster.unfinished";
@@ -63,7 +66,23 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     target.finish().map_err(unusable(&data_dir))?;
     drop(lock);
     print_line(&as_text(&data_dir, &restored, &progress));
+    warn_of_disabled(&restored.disabled);
     Ok(exit::OK)
+}
+
+/// Names the instances that the backup disables. A drain that has ended since would hide the next process at
+/// its address, which may be the last of its service.
+fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
+    for (service, id) in instances.iter().take(MAX_NAMED_INSTANCES) {
+        let service = shell::select(service.namespace(), service.group(), service.name());
+        warn(format!("the backup disables the instance {id} of {service}"));
+    }
+    if let count @ 1.. = instances.len() {
+        warn(format!(
+            "disabled instances get no calls, and the backup has {count}. After the start, run \
+             `muster instance enable` or `muster instance drain --undo` for those that should be in service"
+        ));
+    }
 }
 
 /// Returns `cluster.secret` and `cluster.previous-secret`, one of which must decrypt the token signing key.
@@ -87,7 +106,7 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> Failure + Copy {
 }
 
 fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgress) -> String {
-    let RestoreSummary { node, group, rows, header: from, keys } = restored;
+    let RestoreSummary { node, group, rows, header: from, keys, .. } = restored;
     let keys = describe_keys(keys);
     let from = match from {
         Some(header) => describe_backup(header),

@@ -168,8 +168,13 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
         assert!(register(&node.http(), &service, port));
     }
     node.put("/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.6&debug=false").ok();
-    // Back up to a pipe, with the address from the environment.
     let server = format!("http://127.0.0.1:{}", node.port());
+    let drained = "/nacos/v1/ns/instance?serviceName=drained&ip=127.0.0.1&port=80";
+    node.post(drained).ok();
+    assert!(
+        muster(&["instance", "disable", "drained", "127.0.0.1:80", "--server", &server]).status.success()
+    );
+    // Back up to a pipe, with the address from the environment.
     let piped =
         Command::new(binary()).arg("backup").env("MUSTER_SERVER", server).output().expect("muster starts");
     assert_eq!(piped.status.code(), Some(0), "{:?}", code_and_output(&piped));
@@ -187,6 +192,10 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
     let mut restored = Node::with_data(Config::new(), |data| {
         let output = self::restore(&path("export"), data);
         assert!(output.contains("no end mark"), "{output}");
+        assert!(
+            output.contains("disables the instance 127.0.0.1:80:DEFAULT of -n public drained"),
+            "{output}"
+        );
         assert_eq!(export(data), exported, "the export round-trips");
     });
     assert_eq!(ports(&restored, &service), (1..=20).collect::<Vec<u64>>());

@@ -13,7 +13,8 @@ use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, put_meta};
 use crate::storage::rows::encoded;
 use crate::types::{LeaderId, LogId, Vote};
-use muster_core::persist::RowChange;
+use muster_core::ServiceKey;
+use muster_core::persist::{Row, RowChange, RowKey};
 use redb::{Durability, WriteTransaction};
 use std::fs::{self, File};
 use std::io::{self, BufRead};
@@ -41,6 +42,8 @@ pub struct RestoreSummary {
     pub header: Option<BackupHeader>,
     /// Fingerprints of the keys that the secrets need.
     pub keys: std::collections::BTreeSet<String>,
+    /// The instances that an operator had disabled, each with its `ip:port:cluster`.
+    pub disabled: Vec<(ServiceKey, String)>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -156,12 +159,18 @@ fn build(
     let generate_id = || rand::random_range(INITIAL_LOG_ID.0 + 1..MAX_GENERATED_NODE_ID);
     let (db, node) = Db::open(path, Some(node.unwrap_or_else(generate_id)))?;
     let mut rows = 0;
+    let mut disabled = Vec::new();
     let mut batch = RowBatch::default();
     while let Some(item) = backup.next() {
         match item? {
             BackupItem::Row(row) => {
                 batch.push(backup.line(), &row)?;
                 rows += 1;
+                if let (RowKey::Overlay(service, id), Some(Row::Overlay(overlay))) = (row.key, row.row)
+                    && overlay.enabled == Some(false)
+                {
+                    disabled.push((service, id));
+                }
             }
             BackupItem::File(chunk) => {
                 let line = backup.line();
@@ -182,7 +191,8 @@ fn build(
     let group = RaftGroupId::generate();
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
-    Ok(RestoreSummary { node, group, rows, header: backup.header().cloned(), keys: backup.keys().clone() })
+    let header = backup.header().cloned();
+    Ok(RestoreSummary { node, group, rows, header, keys: backup.keys().clone(), disabled })
 }
 
 /// Rows for one transaction.
