@@ -287,7 +287,11 @@ fn fix_for_a_quarantined_check_is_compared_before_it_ends_the_quarantine() {
     plugin_ok(&node, &["quarantine", "guest"]);
     let watcher = HealthWatcher::start(&node);
     drop(target);
-    let (succeeded, output) = install("counts_calls");
+    let (_, refusal) = install("counts_calls");
+    let digest = refusal.split_once("--approve ").and_then(|(_, rest)| rest.split_whitespace().next());
+    let file = upload_dir.path().join("guest.wasm").display().to_string();
+    let (succeeded, output) =
+        plugin(&node, &["install", &file, "--approve", digest.expect(&refusal), "--wait"]);
     assert!(!succeeded && output.contains("paused") && output.contains("would be unhealthy"), "{output}");
     watcher.assert_no_flips();
 }
