@@ -182,7 +182,8 @@ mod tests {
             "push           pending: it may still have an earlier list",
             "1. clusters    4 left, 0 removed: requested A",
             "2. disabled    3 left, 1 removed",
-            "4. protection  reached, all are shown as healthy: 2 of 3 count as healthy, threshold 0.80 (nacos)",
+            "4. protection  reached, all are shown as healthy: 2 of 3 count as healthy, threshold 0.80 \
+             (nacos)",
             "5. filter      2 left, 1 removed: near 1.0.0 (settings: everywhere), labels zone=a from 10.9.0.0/16, settings key=zone; read label zone (a)",
             "*  10.0.0.5:2  A        unhealthy  shown as healthy",
             "   10.0.0.5:3  A        healthy    out: filter",
