@@ -115,15 +115,20 @@ impl ObservedProbe {
         )
     }
 
-    /// Returns the result that stands in for an active version that an operator has quarantined. It differs
-    /// from the candidate's only if that malfunctions, or would fail a healthy instance.
+    /// Returns the result that stands in for a quarantined active version. It differs from
+    /// the candidate's only if that would fail a healthy instance, or malfunctions.
     fn stand_in(&self, active: &CheckAttempt, candidate: &CheckAttempt) -> Option<CheckAttempt> {
-        let CheckAttempt::Called { result: Err(error @ PluginError::Disabled { .. }), .. } = active else {
-            return None;
-        };
+        let error = comparable_verdict(active)?.err()?;
+        let result = comparable_verdict(candidate)?;
+        match error {
+            PluginError::Disabled { .. } => {}
+            // A service that breaks both versions must not block the rollout.
+            PluginError::Quarantined { .. } if result.is_ok() => {}
+            _ => return None,
+        }
         let CheckAttempt::Called { elapsed, .. } = *candidate else { return None };
         let is_healthy = self.job.is_healthy;
-        let verdict = match comparable_verdict(candidate)? {
+        let verdict = match result {
             Ok(verdict) if !(is_healthy && verdict.outcome.is_failure()) => verdict.into_owned(),
             _ => {
                 let outcome = if is_healthy { Outcome::Passed } else { Outcome::Failed };
