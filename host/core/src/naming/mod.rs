@@ -110,8 +110,8 @@ pub struct Naming {
     orphans: BTreeMap<RowKey, Millis>,
     /// Overlays that were inherited from seeds and are not committed yet, by `ip:port:cluster`.
     inherited: BTreeSet<(ServiceKey, String)>,
-    /// By `ip:port:cluster`.
-    ending_overrides: BTreeMap<(ServiceKey, String), overrides::EndingOverrides>,
+    /// The overrides of deregistered instances until their removal is committed, by `ip:port:cluster`.
+    ending_overrides: BTreeMap<(ServiceKey, String), crate::instance::Overlay>,
     clean_at: Option<Millis>,
     /// The empty services that the running cleanup has yet to look at.
     to_clean: Vec<ServiceKey>,

@@ -4,19 +4,8 @@ use super::{Effect, Naming};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay, VERDICT_KEYS};
 use crate::persist::Command;
-use crate::time::Millis;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-
-/// Time for which the removal of a deregistered instance's overrides is repeated, while it can be committed.
-const END_RETRY_TIME: Millis = Millis::from_secs(60);
-
-/// The overrides of a deregistered instance, until their removal is committed.
-#[derive(Debug)]
-pub(super) struct EndingOverrides {
-    since: Millis,
-    overrides: Overlay,
-}
 
 /// An instance as its client registered it, and the values that operators set instead.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,13 +88,7 @@ impl Naming {
     /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do
     /// not apply to the next process at that address. They stay for an instance that is still published,
     /// unless that publication's precedence is above `newest`, so that it has arrived since.
-    pub(super) fn end_overrides(
-        &mut self,
-        now: Millis,
-        service: &ServiceKey,
-        instances: &[Arc<Instance>],
-        newest: u64,
-    ) {
+    pub(super) fn end_overrides(&mut self, service: &ServiceKey, instances: &[Arc<Instance>], newest: u64) {
         let Some(overlays) = self.registry.overlays.get(service) else { return };
         let overrides = |instance: &Instance| operator_part(overlays.get(&instance.metadata_id())?);
         let mut ended: HashMap<_, _> =
@@ -120,26 +103,26 @@ impl Naming {
             instances.iter().filter_map(|one| Some((one.metadata_id(), ended.remove(&one.sort_key())?)));
         for (id, overrides) in ended.collect::<Vec<_>>() {
             self.effects.extend(self.removal_of_overrides(service, &id));
-            self.ending_overrides.insert((service.clone(), id), EndingOverrides { since: now, overrides });
+            self.ending_overrides.insert((service.clone(), id), overrides);
         }
     }
 
     /// Repeats the removals that are still not committed, since the leader may have lost a proposal.
-    pub(super) fn retry_ending_overrides(&mut self, now: Millis) {
+    pub(super) fn retry_ending_overrides(&mut self) {
+        let overlays = &self.registry.overlays;
+        self.ending_overrides
+            .retain(|(key, id), _| overlays.get(key).is_some_and(|all| all.contains_key(id)));
         // A member that is behind may have missed both the removal and a later override.
-        if !self.fitness.is_fresh() {
-            return self.ending_overrides.values_mut().for_each(|ending| ending.since = now);
+        if self.fitness.is_fresh() {
+            let removals =
+                self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
+            self.effects.extend(removals.collect::<Vec<_>>());
         }
-        self.ending_overrides.retain(|_, ending| now.since(ending.since) < END_RETRY_TIME);
-        let removals =
-            self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
-        self.effects.extend(removals.collect::<Vec<_>>());
     }
 
     /// Gives up the removal of an instance's overrides once `overlay` has other ones, or none.
     pub(super) fn follow_overrides(&mut self, key: &(ServiceKey, String), overlay: Option<&Overlay>) {
-        let has_changed =
-            |ending: &EndingOverrides| overlay.and_then(operator_part).as_ref() != Some(&ending.overrides);
+        let has_changed = |ending: &Overlay| overlay.and_then(operator_part).as_ref() != Some(ending);
         if self.ending_overrides.get(key).is_some_and(has_changed) {
             self.ending_overrides.remove(key);
         }

@@ -241,7 +241,7 @@ impl Naming {
             self.sweep_at = Some(now + sweep);
             self.sweep_orphans(now);
             self.propose_inherited();
-            self.retry_ending_overrides(now);
+            self.retry_ending_overrides();
             self.checks.retry_leftovers();
         }
     }

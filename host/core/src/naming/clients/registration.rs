@@ -122,7 +122,7 @@ impl Naming {
             let heartbeat_state = self.registry.publish(now, client, service, true, publication);
             self.checks.sync_target(now, &mut self.registry, client, service);
             // An SDK deregisters part of a batch by registering the rest.
-            self.end_overrides(now, service, current, u64::MAX);
+            self.end_overrides(service, current, u64::MAX);
             self.mark_changed(service);
             heartbeat_state
         };
@@ -196,7 +196,7 @@ impl Naming {
                 published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();
             self.end_retention_at(now, client, service, &addresses);
             if let Some(previous) = &previous {
-                self.end_overrides(now, service, &previous.instances, u64::MAX);
+                self.end_overrides(service, &previous.instances, u64::MAX);
             }
         }
     }

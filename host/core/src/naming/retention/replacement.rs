@@ -180,7 +180,7 @@ impl Naming {
         tracing::info!(%client, %service, "removed a registration that another connection has ended");
         self.write_deregistration(now, key);
         if let Some(instances) = publication {
-            self.end_overrides(now, &key.service, &instances, newest);
+            self.end_overrides(&key.service, &instances, newest);
         }
     }
 
