@@ -49,7 +49,7 @@ fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
 #[derive(Default)]
 struct ProtocolPasses<'a> {
     revisions: BTreeSet<&'a str>,
-    /// Without those of retained instances.
+    /// Without those of instances that are retained, or whose check gives no verdicts.
     live_revisions: BTreeSet<&'a str>,
     /// The earlier passes of the live instances that fail, but are spared.
     spared_revisions: BTreeSet<&'a str>,
@@ -78,12 +78,9 @@ impl<'a> Passes<'a> {
             }
             let passes = all.entry(protocol(instance)).or_default();
             passes.may_have_primary |= has_single_primary || check.has_role;
-            if check.is_unverified {
-                continue;
-            }
             passes.has_current |= check.has_current_pass();
             passes.revisions.extend(check.passed.iter());
-            if !check.is_retained() {
+            if !check.is_retained() && !check.is_unverified {
                 passes.live_revisions.extend(check.passed.iter());
             }
         }
@@ -113,7 +110,7 @@ impl<'a> Passes<'a> {
         }
         // One that arrived under a wrong check has been getting calls, and the undo must not end that.
         let has_same_check = check.revision() == Some(&newcomer.revision);
-        // A retained instance may be dead, so it is only better than a newcomer that is known to fail.
+        // The others may be dead, so they are only better than a newcomer that is known to fail.
         let revisions = if newcomer.has_failed { &passes.revisions } else { &passes.live_revisions };
         (has_same_check && !revisions.is_empty())
             || revisions.contains(&*newcomer.revision)
@@ -132,7 +129,9 @@ impl<'a> Passes<'a> {
     fn spare(&self, failing: &Instance) -> bool {
         let has_other_cause = failing.health() != Health::Failing || failing.has_rejected_role();
         let may_empty_service = failing.check.failed.newest() == Some(ALLOW_EMPTY_STAMP);
-        !has_other_cause && !may_empty_service && !self.replace(failing)
+        let may_be_replica = failing.check.awaits_role()
+            && self.0.get(protocol(failing)).is_some_and(|passes| passes.may_have_primary);
+        !has_other_cause && !may_empty_service && !may_be_replica && !self.replace(failing)
     }
 }
 

@@ -149,20 +149,18 @@ fn lost_end_of_a_drain_is_repeated_until_the_overrides_change() {
 }
 
 #[test]
-fn drain_ends_after_a_long_loss_of_the_quorum() {
+fn drain_ends_however_long_writes_have_failed() {
     let mut node = node(readiness("HTTP"));
     let metadata_id = at(1).metadata_id();
     let overlay = Some(Overlay { enabled: Some(false), ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id, overlay });
     node.drops_proposals = true;
-    node.step(|naming, now| naming.set_fitness(now, Fitness { has_quorum: false, ..Fitness::FIT }));
     node.step(|naming, now| naming.deregister(now, &connection(1), &web()));
     node.publish(3, vec![at(1)]);
     node.run_to(node.now.0 + 120_000);
     assert!(!node.instance(1).enabled);
 
     node.drops_proposals = false;
-    node.step(|naming, now| naming.set_fitness(now, Fitness::FIT));
     node.run_to(node.now.0 + 10_000);
     assert!(node.instance(1).enabled);
 }
@@ -311,6 +309,16 @@ fn newcomer_without_any_verdict_is_listed_but_replaces_nothing() {
     assert_eq!((node.state(3), node.may_drain(&[1, 2])), (Pending, false));
     let summary = node.published[&web()].summary(Protection::Nacos, ServiceState::Working);
     assert_eq!((summary.pending, summary.held_back, summary.unverified), (Some(2), Some(1), Some(1)));
+}
+
+#[test]
+fn lack_of_verdicts_lists_no_instance_that_is_known_to_fail() {
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    node.run_failing(&[2, 3]);
+    let outcome = |port| if port == 1 { Outcome::Inconclusive } else { Outcome::Failed };
+    assert_eq!(node.run_probes(180_000, outcome), [[1]]);
+    assert_eq!(node.run_probes(90_000, |_| Outcome::Inconclusive), [[1]]);
 }
 
 #[test]
