@@ -73,15 +73,16 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
 /// Names the instances that the backup disables. A drain that has ended since would hide the next process at
 /// its address, which may be the last of its service.
 fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
+    if let count @ 1.. = instances.len() {
+        warn(format!("instances that were disabled or drained at the backup get no calls; it has {count}"));
+    }
     for (service, id) in instances.iter().take(MAX_NAMED_INSTANCES) {
         let service = shell::select(service.namespace(), service.group(), service.name());
-        warn(format!("the backup disables the instance {id} of {service}"));
-    }
-    if let count @ 1.. = instances.len() {
-        warn(format!(
-            "disabled instances get no calls, and the backup has {count}. After the start, run \
-             `muster instance enable` or `muster instance drain --undo` for those that should be in service"
-        ));
+        let (address, cluster) = id.rsplit_once(':').unwrap_or((id, ""));
+        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+        let address = if host.contains(':') { format!("[{host}]:{port}") } else { address.to_owned() };
+        let [cluster, address] = [cluster, &address].map(shell::quote);
+        warn(format!("to undo: muster instance enable --cluster {cluster} {service} {address}"));
     }
 }
 

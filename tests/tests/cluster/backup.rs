@@ -193,7 +193,7 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
         let output = self::restore(&path("export"), data);
         assert!(output.contains("no end mark"), "{output}");
         assert!(
-            output.contains("disables the instance 127.0.0.1:80:DEFAULT of -n public drained"),
+            output.contains("instance enable --cluster DEFAULT -n public drained 127.0.0.1:80"),
             "{output}"
         );
         assert_eq!(export(data), exported, "the export round-trips");
