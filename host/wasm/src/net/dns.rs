@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Maximum number of system name servers used. Source: resolv.conf(5), `MAXNS`.
 const MAX_SERVERS: usize = 3;
 /// Number of attempts per server. Source: resolv.conf(5), `attempts`.
@@ -88,7 +88,7 @@ pub(crate) async fn servers(configured: Option<SocketAddr>) -> Result<Vec<Socket
 }
 
 /// Parses the name servers in resolv.conf, defaulting to localhost if there are none. Source: resolv.conf(5).
-fn name_servers(text: &str) -> Vec<SocketAddr> {
+pub(super) fn name_servers(text: &str) -> Vec<SocketAddr> {
     let address = |line: &str| {
         let mut words = line.split_whitespace();
         let is_server = words.next() == Some("nameserver");

@@ -9,6 +9,7 @@ pub(crate) mod last_pass;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
 pub(crate) mod route;
+mod search;
 pub(crate) mod target;
 pub(crate) mod task;
 pub(crate) mod tls;

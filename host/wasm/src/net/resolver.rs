@@ -4,6 +4,7 @@
 //! on dedicated threads, and concurrent lookups of a name share one query, so callers that time out leak
 //! nothing. Unresponsive names get at most half of the threads.
 
+use super::search;
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -121,6 +122,15 @@ impl PendingLookups {
 }
 
 fn look_up(name: &str) -> ResolveResult {
+    match ask_system(name) {
+        Err(missing @ ResolveError::Missing(_)) if cfg!(target_env = "musl") => {
+            search::find(name).map(Arc::from).ok_or(missing)
+        }
+        result => result,
+    }
+}
+
+fn ask_system(name: &str) -> ResolveResult {
     // Request one socket type, or each address is returned three times.
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
     let found = getaddrinfo(Some(name), None, Some(hints)).map_err(|error| {

@@ -1,0 +1,80 @@
+//! Confirms that a name does not exist, by the rules of glibc.
+//!
+//! The static binary resolves with musl, which reports some existing names as missing. It applies no search
+//! domain to a name with a dot, ends its search at a domain that has the name without an address, believes
+//! the fastest name server, and trusts an NXDOMAIN for AAAA. Such a result would fail a working instance.
+
+use super::dns::{self, RESOLUTION_DELAY, RESOLV_CONF};
+use std::net::{IpAddr, SocketAddr};
+
+/// Asks the system's name servers in their order. Blocks until they have answered or timed out.
+pub(super) fn find(name: &str) -> Option<Vec<IpAddr>> {
+    let settings = std::fs::read_to_string(RESOLV_CONF).ok()?;
+    find_at(&dns::name_servers(&settings), &settings, name)
+}
+
+fn find_at(servers: &[SocketAddr], settings: &str, name: &str) -> Option<Vec<IpAddr>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+    let ask = |name: String| runtime.block_on(dns::addresses(servers, &name, RESOLUTION_DELAY)).ok();
+    full_names(settings, name).into_iter().find_map(ask).map(|found| found.addresses)
+}
+
+/// Returns the names that `name` may stand for, in order of preference. Source: resolv.conf(5).
+fn full_names(settings: &str, name: &str) -> Vec<String> {
+    let domains = settings.lines().rev().find_map(|line| {
+        let mut words = line.split_whitespace();
+        matches!(words.next(), Some("search" | "domain")).then_some(words)
+    });
+    let domains = domains.filter(|_| !name.ends_with('.')).into_iter().flatten();
+    let mut names: Vec<_> = domains.map(|domain| format!("{name}.{domain}")).collect();
+    names.insert(if name.contains('.') { 0 } else { names.len() }, name.to_owned());
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use simple_dns::rdata::{A, RData};
+    use simple_dns::{CLASS, Packet, RCODE, ResourceRecord, TYPE};
+    use std::net::{Ipv4Addr, UdpSocket};
+
+    const SETTINGS: &str = "search ignored.test\nsearch first.test corp.test\n";
+
+    /// Starts a name server that has an A record for `known`, and answers NXDOMAIN to every other query.
+    fn name_server(known: &'static str) -> SocketAddr {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let address = socket.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let mut query = [0; 512];
+            while let Ok((length, from)) = socket.recv_from(&mut query) {
+                let mut reply = Packet::parse(&query[..length]).unwrap().into_reply();
+                let question = reply.questions[0].clone();
+                if question.qname.to_string() == known && question.qtype == TYPE::A.into() {
+                    let data = RData::A(A { address: Ipv4Addr::LOCALHOST.into() });
+                    reply.answers.push(ResourceRecord::new(question.qname, CLASS::IN, 5, data));
+                } else {
+                    *reply.rcode_mut() = RCODE::NameError;
+                }
+                socket.send_to(&reply.build_bytes_vec().unwrap(), from).unwrap();
+            }
+        });
+        address
+    }
+
+    #[test]
+    fn names_that_musl_misses_are_found() {
+        let servers = [name_server("db.prod.corp.test"), name_server("another.test")];
+        for name in ["db.prod", "db.prod.corp.test", "db.prod.corp.test."] {
+            assert_eq!(find_at(&servers, SETTINGS, name), Some(vec![Ipv4Addr::LOCALHOST.into()]), "{name}");
+        }
+        for name in ["db", "db.prod."] {
+            assert_eq!(find_at(&servers, SETTINGS, name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_name_with_a_dot_is_tried_as_it_is_first() {
+        assert_eq!(full_names(SETTINGS, "a.b"), ["a.b", "a.b.first.test", "a.b.corp.test"]);
+        assert_eq!(full_names(SETTINGS, "a"), ["a.first.test", "a.corp.test", "a"]);
+    }
+}
