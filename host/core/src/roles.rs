@@ -20,10 +20,12 @@ pub fn rejected(verdict: &Verdict) -> Option<&str> {
     reported(verdict).filter(|_| verdict.outcome.is_failure() && !is_lagging())
 }
 
+/// Returns whether clients get an instance as a primary, even if its check has stopped giving verdicts.
+pub fn is_listed_primary(instance: &Instance) -> bool {
+    instance.enabled && instance.healthy && instance.metadata.get(KEY_ROLE) == Some(PRIMARY)
+}
+
 /// Returns whether a listed instance is a primary that clients may use, and that its check confirms.
 pub fn is_confirmed_primary(instance: &Instance) -> bool {
-    instance.enabled
-        && instance.healthy
-        && instance.metadata.get(KEY_ROLE) == Some(PRIMARY)
-        && instance.metadata.get(KEY_STALE).is_none()
+    is_listed_primary(instance) && instance.metadata.get(KEY_STALE).is_none()
 }

@@ -2,7 +2,7 @@
 
 use super::{HealthChecks, Subject};
 use crate::facts::{KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, UNKNOWN_ROLE};
-use crate::instance::Metadata;
+use crate::instance::{Instance, Metadata};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;
@@ -27,7 +27,9 @@ impl HealthChecks {
         let is_new = check.awaits_role() && self.published_facts(subject).get(KEY_ROLE).is_none();
         let is_out_of_service = !subject.is_healthy() || check.awaits_readiness() || is_new;
         let is_returning_primary = claims_primary && is_out_of_service && !was_promoted();
-        if is_returning_primary && subject.expects_single_primary() && subject.has_other_primary() {
+        // The other one need not be confirmed: after a failover, it may have no connection left for a probe.
+        let is_second = || subject.expects_single_primary() && subject.has_other(roles::is_listed_primary);
+        if is_returning_primary && is_second() {
             let message = "the server acts as a primary, but another instance already is the primary";
             *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
         }
@@ -61,7 +63,7 @@ impl HealthChecks {
                 !has_passed
                     && published.get(KEY_ROLE) == Some(PRIMARY)
                     && subject.expects_single_primary()
-                    && subject.has_other_primary()
+                    && subject.has_other(roles::is_confirmed_primary)
             }
         }
     }
@@ -93,7 +95,7 @@ impl Subject<'_> {
     pub(super) fn is_superseded_primary(self, published: &Metadata) -> bool {
         published.get(KEY_STALE).is_some()
             && published.get(KEY_ROLE) == Some(PRIMARY)
-            && self.has_other_primary()
+            && self.has_other(roles::is_confirmed_primary)
     }
 
     /// Returns whether an instance of the service has failed in a role other than primary.
@@ -104,12 +106,12 @@ impl Subject<'_> {
         rejected.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
     }
 
-    /// Returns whether an instance other than this one is a confirmed primary.
-    fn has_other_primary(self) -> bool {
+    /// Returns whether an instance other than this one meets `condition`.
+    fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
         let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
         listed
             .take(MAX_SEARCHED_INSTANCES)
-            .any(|other| other.sort_key() != self.instance.sort_key() && roles::is_confirmed_primary(other))
+            .any(|other| other.sort_key() != self.instance.sort_key() && condition(other))
     }
 }

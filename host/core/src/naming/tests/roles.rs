@@ -147,6 +147,12 @@ fn returning_primary_stays_unhealthy_while_another_is_healthy() {
     assert_eq!(shown(&node), [1, 2], "it was demoted and promoted");
 
     let mut node = after_return();
+    (0..3).for_each(|_| check(&mut node, 2, Inconclusive, &[]));
+    assert_eq!(listed(&node, 2).get("muster.facts.stale"), Some("true"));
+    (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
+    assert_eq!(shown(&node), [2], "the check of its successor gives no verdicts");
+
+    let mut node = after_return();
     check(&mut node, 2, FailedNow, &[]);
     (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
     assert_eq!(shown(&node), [1], "its successor has died");
