@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
+const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Maximum number of system name servers used. Source: resolv.conf(5), `MAXNS`.
 const MAX_SERVERS: usize = 3;
 /// Number of attempts per server. Source: resolv.conf(5), `attempts`.
@@ -79,10 +79,16 @@ pub(crate) async fn servers(configured: Option<SocketAddr>) -> Result<Vec<Socket
     if let Some(server) = configured {
         return Ok(vec![server]);
     }
-    let reading = tokio::task::spawn_blocking(|| std::fs::read_to_string(Path::new(RESOLV_CONF))).await;
-    match reading.unwrap_or_else(|error| Err(io::Error::other(error))) {
-        Ok(text) => Ok(name_servers(&text)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(name_servers("")),
+    let reading = tokio::task::spawn_blocking(system_settings).await;
+    let settings = reading.map_err(|error| DnsError::Other(format!("{RESOLV_CONF}: {error}")))?;
+    Ok(name_servers(&settings?))
+}
+
+/// Reads resolv.conf. A missing file counts as empty.
+pub(super) fn system_settings() -> Result<String, DnsError> {
+    match std::fs::read_to_string(Path::new(RESOLV_CONF)) {
+        Ok(text) => Ok(text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(DnsError::Other(format!("{RESOLV_CONF}: {error}"))),
     }
 }

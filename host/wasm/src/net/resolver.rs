@@ -4,6 +4,7 @@
 //! on dedicated threads, and concurrent lookups of a name share one query, so callers that time out leak
 //! nothing. Unresponsive names get at most half of the threads.
 
+use super::dns::DnsError;
 use super::search;
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
 use parking_lot::Mutex;
@@ -123,9 +124,12 @@ impl PendingLookups {
 
 fn look_up(name: &str) -> ResolveResult {
     match ask_system(name) {
-        Err(missing @ ResolveError::Missing(_)) if cfg!(target_env = "musl") => {
-            search::find(name).map(Arc::from).ok_or(missing)
-        }
+        Err(missing @ ResolveError::Missing(_)) if cfg!(target_env = "musl") => match search::find(name) {
+            Ok(addresses) => Ok(addresses.into()),
+            Err(DnsError::Missing | DnsError::BadName) => Err(missing),
+            Err(DnsError::TimedOut) => Err(ResolveError::Unknown("no name server responded".into())),
+            Err(DnsError::Other(cause)) => Err(ResolveError::Unknown(cause)),
+        },
         result => result,
     }
 }

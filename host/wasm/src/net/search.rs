@@ -4,19 +4,28 @@
 //! domain to a name with a dot, ends its search at a domain that has the name without an address, believes
 //! the fastest name server, and trusts an NXDOMAIN for AAAA. Such a result would fail a working instance.
 
-use super::dns::{self, RESOLUTION_DELAY, RESOLV_CONF};
+use super::dns::{self, DnsError, RESOLUTION_DELAY};
 use std::net::{IpAddr, SocketAddr};
 
 /// Asks the system's name servers in their order. Blocks until they have answered or timed out.
-pub(super) fn find(name: &str) -> Option<Vec<IpAddr>> {
-    let settings = std::fs::read_to_string(RESOLV_CONF).ok()?;
+pub(super) fn find(name: &str) -> Result<Vec<IpAddr>, DnsError> {
+    let settings = dns::system_settings()?;
     find_at(&dns::name_servers(&settings), &settings, name)
 }
 
-fn find_at(servers: &[SocketAddr], settings: &str, name: &str) -> Option<Vec<IpAddr>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-    let ask = |name: String| runtime.block_on(dns::addresses(servers, &name, RESOLUTION_DELAY)).ok();
-    full_names(settings, name).into_iter().find_map(ask).map(|found| found.addresses)
+/// Reports a name as missing only if the servers say so of every name that it may stand for.
+fn find_at(servers: &[SocketAddr], settings: &str, name: &str) -> Result<Vec<IpAddr>, DnsError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| DnsError::Other(error.to_string()))?;
+    let mut cause = DnsError::Missing;
+    for name in full_names(settings, name) {
+        match runtime.block_on(dns::addresses(servers, &name, RESOLUTION_DELAY)) {
+            Ok(found) => return Ok(found.addresses),
+            Err(DnsError::Missing | DnsError::BadName) => {}
+            Err(error) => cause = error,
+        }
+    }
+    Err(cause)
 }
 
 /// Returns the names that `name` may stand for, in order of preference. Source: resolv.conf(5).
@@ -40,7 +49,8 @@ mod tests {
 
     const SETTINGS: &str = "search ignored.test\nsearch first.test corp.test\n";
 
-    /// Starts a name server that has an A record for `known`, and answers NXDOMAIN to every other query.
+    /// Starts a name server that has an A record for `known`, and fails for the zone `down.test`. It answers
+    /// NXDOMAIN to every other query.
     fn name_server(known: &'static str) -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
@@ -52,6 +62,8 @@ mod tests {
                 if question.qname.to_string() == known && question.qtype == TYPE::A.into() {
                     let data = RData::A(A { address: Ipv4Addr::LOCALHOST.into() });
                     reply.answers.push(ResourceRecord::new(question.qname, CLASS::IN, 5, data));
+                } else if question.qname.to_string().ends_with(".down.test") {
+                    *reply.rcode_mut() = RCODE::ServerFailure;
                 } else {
                     *reply.rcode_mut() = RCODE::NameError;
                 }
@@ -65,11 +77,19 @@ mod tests {
     fn names_that_musl_misses_are_found() {
         let servers = [name_server("db.prod.corp.test"), name_server("another.test")];
         for name in ["db.prod", "db.prod.corp.test", "db.prod.corp.test."] {
-            assert_eq!(find_at(&servers, SETTINGS, name), Some(vec![Ipv4Addr::LOCALHOST.into()]), "{name}");
+            assert_eq!(find_at(&servers, SETTINGS, name), Ok(vec![Ipv4Addr::LOCALHOST.into()]), "{name}");
         }
         for name in ["db", "db.prod."] {
-            assert_eq!(find_at(&servers, SETTINGS, name), None, "{name}");
+            assert_eq!(find_at(&servers, SETTINGS, name), Err(DnsError::Missing), "{name}");
         }
+    }
+
+    #[test]
+    fn a_name_is_not_missing_while_a_search_domain_fails() {
+        let servers = [name_server("db.prod.corp.test")];
+        let find = |name| find_at(&servers, "search down.test corp.test", name);
+        assert!(matches!(find("kv.prod"), Err(DnsError::Other(_))));
+        assert_eq!(find("db.prod"), Ok(vec![Ipv4Addr::LOCALHOST.into()]));
     }
 
     #[test]
