@@ -50,7 +50,7 @@ impl Behaviour for Guest {
         let connection = dial::connect(None);
         let answer = connection.as_ref().ok().and_then(|connection| connection.read(16).ok());
         let answer = answer.as_deref();
-        assert!(answer != Some(b"abort"), "told to");
+        assert!(answer != Some(b"abort") || way == "survives", "told to");
         let is_healthy = answer.is_some_and(|answer| answer.starts_with(b"well"));
         if let (true, Ok(connection)) = (is_healthy, &connection) {
             inject_fault(&way, connection);

@@ -296,6 +296,31 @@ fn fix_for_a_quarantined_check_is_compared_before_it_ends_the_quarantine() {
     watcher.assert_no_flips();
 }
 
+/// The same holds where a version crashes on too few instances for a quarantine.
+#[test]
+fn fix_for_a_crashing_check_pauses_before_it_fails_a_healthy_instance() {
+    let (dir, upload_dir) =
+        (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary directory"));
+    let (node, target) = (node(dir.path()), healthy_target());
+    populate(&node, &target);
+    let breaking = LineTarget::open(LineScript::Greet(b"abort".to_vec()));
+    let (cluster, checker) = (format!("serviceName={SERVICE}&clusterName=B"), encode(r#"{"type":"guest"}"#));
+    node.put(format!(
+        "/nacos/v1/ns/cluster?{cluster}&checkPort=1&useInstancePort4Check=true&healthChecker={checker}"
+    ))
+    .ok();
+    node.post(format!("/nacos/v1/ns/instance?{cluster}&ip=127.0.0.1&port={}&ephemeral=false", breaking.port))
+        .ok();
+    eventually(COMMAND_TIMEOUT, || {
+        ensure(versions(&node)["versions"][0]["faults"]["plugin.trap"].is_u64(), || {
+            versions(&node).to_string()
+        })
+    });
+    let file = write_guest(upload_dir.path(), "subtly_wrong:survives");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    assert!(!succeeded && output.contains("paused") && output.contains("would be unhealthy"), "{output}");
+}
+
 /// The candidate validates each service's settings before it probes any instance.
 #[test]
 fn candidate_that_rejects_current_settings_is_rolled_back() {

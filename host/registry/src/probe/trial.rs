@@ -115,16 +115,14 @@ impl ObservedProbe {
         )
     }
 
-    /// Returns the result that stands in for a quarantined active version. It differs from
+    /// Returns the result that stands in for an active version without a verdict. It differs from
     /// the candidate's only if that would fail a healthy instance, or malfunctions.
     fn stand_in(&self, active: &CheckAttempt, candidate: &CheckAttempt) -> Option<CheckAttempt> {
         let error = comparable_verdict(active)?.err()?;
         let result = comparable_verdict(candidate)?;
-        match error {
-            PluginError::Disabled { .. } => {}
-            // A service that breaks both versions must not block the rollout.
-            PluginError::Quarantined { .. } if result.is_ok() => {}
-            _ => return None,
+        // A service that breaks both versions must not block the rollout.
+        if result.is_err() && !matches!(error, PluginError::Disabled { .. }) {
+            return None;
         }
         let CheckAttempt::Called { elapsed, .. } = *candidate else { return None };
         let is_healthy = self.job.is_healthy;
@@ -132,7 +130,11 @@ impl ObservedProbe {
             Ok(verdict) if !(is_healthy && verdict.outcome.is_failure()) => verdict.into_owned(),
             _ => {
                 let outcome = if is_healthy { Outcome::Passed } else { Outcome::Failed };
-                Verdict::from_host(outcome, error.code(), "it is quarantined, so this is the current health")
+                Verdict::from_host(
+                    outcome,
+                    error.code(),
+                    "it gives no verdict, so this is the current health",
+                )
             }
         };
         Some(CheckAttempt::Called { result: Ok(verdict), elapsed, state: Vec::new(), is_shareable: false })
