@@ -139,10 +139,9 @@ impl Observers {
         self.wait_for_primaries();
         eprintln!("primaries {before:?} to {primaries:?}: seen by the SDK within {:?}", stopwatch.elapsed());
 
-        let (kind, warning) = match primaries.len() {
-            0 => ("service.no-primary", Some("db has no confirmed primary")),
-            1 => ("service.single-primary", None),
-            _ => ("service.multiple-primaries", Some("db has 2 primaries")),
+        let (kind, warning) = match primaries {
+            [] => ("service.no-primary", Some("db has no confirmed primary")),
+            _ => ("service.single-primary", None),
         };
         let status = self.run("status");
         assert!(warning.map_or(!status.contains("primar"), |warning| status.contains(warning)), "{status}");
@@ -190,18 +189,22 @@ fn clients_and_alerts_follow_a_redis_switchover_and_failover() {
     let ports = [first.port, second.port];
     let mut observers =
         Observers::start("REDIS", r#"password = "secret:db""#, ROLE_SETTINGS, redis::PASSWORD, ports);
-    observers.step(&ports, || second.promote());
-    observers.step(&[second.port], || first.replicate_from(&second));
+    observers.step(&[], || first.replicate_from(&second));
+    observers.step(&[second.port], || second.promote());
     observers.step(&[], || second.kill());
     observers.step(&[first.port], || first.promote());
 
     // The crashed primary returns, and nobody has demoted it yet.
+    let seen = observers.webhook.events().len();
     second.restart();
     let explain = format!("/nacos/v3/admin/muster/explain?serviceName=db&ip=127.0.0.1&port={}", second.port);
     eventually(DEADLINE, || {
         let verdict = observers.node.get(&explain).data()["probe"]["last"].take();
         ensure(verdict["code"] == "host.second-primary", || verdict.to_string())
     });
+    observers.wait_for_event(seen, |event| event["kind"] == "service.multiple-primaries");
+    let status = observers.run("status");
+    assert!(status.contains("db has 2 primaries"), "{status}");
     second.replicate_from(&first);
     eventually(DEADLINE, || {
         let list = observers.client.changes("db").pop().expect("a list");

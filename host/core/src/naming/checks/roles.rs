@@ -11,27 +11,29 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a primary that returns or arrives while another is healthy, in a service that declares a single
-    /// one: it has probably been replaced or has yet to become a replica, and would lose the writes that it
-    /// accepts. The verdict has no role, so no client selects it by that.
-    ///
-    /// An instance that was last seen in another role has been promoted, and is not held back.
-    pub(super) fn hold_returning_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
-        let was_promoted = || {
-            let published = self.published_facts(subject);
-            let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
-            known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
-        };
+    /// Fails a server that begins to act as a primary while another is healthy, in a service that declares a
+    /// single one. It may have restarted with old settings, which a probe cannot tell from a promotion, and
+    /// would then lose the writes that it accepts. The verdict has no role, so no client selects it by that.
+    pub(super) fn hold_second_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
         let claims_primary = verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY);
-        let check = &subject.instance.check;
-        let is_new = check.awaits_role() && self.published_facts(subject).get(KEY_ROLE).is_none();
-        let is_out_of_service = !subject.is_healthy() || check.awaits_readiness() || is_new;
-        let is_returning_primary = claims_primary && is_out_of_service && !was_promoted();
-        // The other one need not be confirmed: after a failover, it may have no connection left for a probe.
-        let is_second = || subject.expects_single_primary() && subject.has_other(roles::is_listed_primary);
-        if is_returning_primary && is_second() {
+        if !claims_primary || !subject.expects_single_primary() {
+            return;
+        }
+        let published = self.published_facts(subject);
+        let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
+        let is_second = if known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE) {
+            // A replica may replace a primary that is too sick to give verdicts.
+            subject.has_other(roles::is_confirmed_primary)
+        } else {
+            let check = &subject.instance.check;
+            let is_new = check.awaits_role() && published.get(KEY_ROLE).is_none();
+            let is_out_of_service = !subject.is_healthy() || check.awaits_readiness() || is_new;
+            // The other one need not be confirmed: after a failover, it may have no connection left for a probe.
+            is_out_of_service && subject.has_other(roles::is_listed_primary)
+        };
+        if is_second {
             let message = "the server acts as a primary, but another instance already is the primary";
-            *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
+            *verdict = Verdict::from_host(Outcome::Failed, roles::SECOND_PRIMARY, message);
         }
     }
 
@@ -44,6 +46,7 @@ impl HealthChecks {
             return false;
         }
         let has_passed = verdict.outcome.is_pass();
+        let was_held = probe.state.last.as_ref().is_some_and(|(_, last)| roles::is_second_primary(last));
         let accepted = &mut probe.facts.get_or_insert_default().accepted_role;
         let accepted =
             if has_passed { std::mem::replace(accepted, role.map(str::to_owned)) } else { accepted.clone() };
@@ -52,7 +55,7 @@ impl HealthChecks {
         match role {
             Some(role) if has_passed => {
                 let before = rejected.filter(|role| *role != UNKNOWN_ROLE).or(accepted.as_deref());
-                before.or(published.get(KEY_ROLE)).is_some_and(|before| before != role)
+                was_held || before.or(published.get(KEY_ROLE)).is_some_and(|before| before != role)
             }
             Some(role) => {
                 roles::rejected(verdict).is_some()
@@ -82,10 +85,17 @@ impl Subject<'_> {
         published: &'a Metadata,
         had_role: bool,
     ) -> Option<&'a str> {
-        let current = published.get(KEY_REJECTED_ROLE);
+        if roles::is_second_primary(verdict) {
+            return Some(PRIMARY);
+        }
+        let mut current = published.get(KEY_REJECTED_ROLE);
+        // The warning about a second primary must end when that server is demoted or stopped.
+        if current == Some(PRIMARY) && self.expects_single_primary() && verdict.outcome.is_failure() {
+            current = Some(UNKNOWN_ROLE);
+        }
         let is_silent = || verdict.outcome.is_failure() && roles::reported(verdict).is_none();
         let may_be_replaced = || self.expects_single_primary() || (had_role && self.rejects_replicas());
-        // A known role stays until the instance is healthy, so that a plugin cannot cause a write per check.
+        // Otherwise a known role stays until the instance is healthy, so that a plugin cannot cause a write per check.
         let known = current.filter(|role| *role != UNKNOWN_ROLE).or(roles::rejected(verdict));
         known.or(current).or_else(|| (is_silent() && may_be_replaced()).then_some(UNKNOWN_ROLE))
     }

@@ -192,7 +192,7 @@ impl HealthChecks {
         if is_baseline {
             discount_baseline(&mut report.verdict, subject.is_healthy());
         }
-        self.hold_returning_primary(subject, &mut report.verdict);
+        self.hold_second_primary(subject, &mut report.verdict);
         let verdict = report.verdict.clone();
         let mut has_new_role = false;
         if self.checks_here(id) {
@@ -217,7 +217,7 @@ impl HealthChecks {
                 Some(healthy) => {
                     // A failure may lie in this member's network, but a new role is the
                     // target's own statement.
-                    let is_doubtful = !healthy && !has_new_role;
+                    let is_doubtful = !healthy && !has_new_role && !roles::is_second_primary(&verdict);
                     let awaits_opinions =
                         is_doubtful && self.request_opinions(now, id, subject, &check, &state);
                     if !awaits_opinions && self.change_health(id, subject, healthy, &verdict) {

@@ -42,7 +42,7 @@ pub struct HealthSummary {
     pub disabled: usize,
     /// Whether the protection threshold makes clients see unhealthy instances as healthy.
     pub protected: bool,
-    /// Number of confirmed primaries, if the service declares that it has one.
+    /// Number of [primaries](ServiceSnapshot::primaries), if the service declares that it has one.
     pub primaries: Option<usize>,
     /// Enabled and unhealthy, but reported as healthy because no instance passes their check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -117,9 +117,15 @@ impl ServiceSnapshot {
         }
     }
 
-    /// Returns the confirmed primaries, if the service declares that it has one.
+    /// Returns the confirmed primaries, if the service declares that it has one. Beside such a primary, the
+    /// rejected ones count too, because they get the writers when it fails.
     pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
         self.metadata.as_ref().filter(|stored| facts::declares_single_primary(&stored.metadata))?;
-        Some(self.instances.iter().filter(|instance| roles::is_confirmed_primary(instance)).collect())
+        let mut found: Vec<_> =
+            self.instances.iter().filter(|one| roles::is_confirmed_primary(one)).collect();
+        if !found.is_empty() {
+            found.extend(self.instances.iter().filter(|one| roles::is_rejected_primary(one)));
+        }
+        Some(found)
     }
 }

@@ -18,6 +18,11 @@ fn shown(node: &TestNode) -> Vec<u16> {
     ports
 }
 
+/// Returns the ports that the warnings about primaries count.
+fn primaries(node: &TestNode) -> Vec<u16> {
+    node.published[&web()].primaries().unwrap().iter().map(|one| one.port).collect()
+}
+
 /// Returns a node whose check accepts only the primary, at port 1.
 fn pair(metadata: &[(&str, &str)]) -> TestNode {
     let mut node = node(metadata, &[1, 2]);
@@ -116,10 +121,47 @@ fn failure_in_an_accepted_role_needs_the_thresholds() {
 }
 
 #[test]
-fn frozen_single_primary_yields_to_its_successor() {
+fn replica_that_turns_primary_waits_until_the_other_has_gone() {
+    let after_turn = || {
+        let mut node = pair(SINGLE_PRIMARY);
+        for _ in 0..5 {
+            check(&mut node, 2, Passed, PRIMARY);
+            assert_eq!((shown(&node), role(&node, 2), primaries(&node)), (vec![1], None, vec![1, 2]));
+        }
+        node
+    };
+    for (outcome, facts, probes) in [(Failed, REPLICA, 1), (FailedNow, &[], 1), (Failed, &[], 3)] {
+        let mut node = after_turn();
+        (0..probes).for_each(|_| check(&mut node, 1, outcome, facts));
+        assert_eq!((shown(&node), primaries(&node)), (vec![], vec![]));
+        check(&mut node, 2, Passed, PRIMARY);
+        assert_eq!((shown(&node), primaries(&node)), (vec![2], vec![2]));
+    }
+    for (outcome, facts) in [(Failed, REPLICA), (FailedNow, &[])] {
+        let mut node = after_turn();
+        check(&mut node, 2, outcome, facts);
+        assert_eq!((shown(&node), primaries(&node)), (vec![1], vec![1]));
+    }
+}
+
+#[test]
+fn healthy_replica_that_turns_primary_gets_the_role_only_after_the_other() {
+    for (probes, healthy, counted) in [(2, vec![1, 2], vec![1]), (3, vec![1], vec![1, 2])] {
+        let mut node = node(SINGLE_PRIMARY, &[1, 2]);
+        check(&mut node, 1, Passed, PRIMARY);
+        check(&mut node, 2, Passed, REPLICA);
+        (0..probes).for_each(|_| check(&mut node, 2, Passed, PRIMARY));
+        assert_eq!((shown(&node), primaries(&node)), (healthy, counted));
+        check(&mut node, 1, Passed, REPLICA);
+        check(&mut node, 2, Passed, PRIMARY);
+        assert_eq!((shown(&node), primaries(&node)), (vec![1, 2], vec![2]));
+    }
+}
+
+#[test]
+fn primary_without_verdicts_yields_to_its_successor() {
     let mut node = pair(SINGLE_PRIMARY);
-    check(&mut node, 1, Failed, &[]);
-    assert_eq!(role(&node, 1).as_deref(), Some("primary"));
+    (0..3).for_each(|_| check(&mut node, 1, Inconclusive, &[]));
     check(&mut node, 2, Passed, PRIMARY);
     check(&mut node, 1, Failed, &[]);
     assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
@@ -140,11 +182,6 @@ fn returning_primary_stays_unhealthy_while_another_is_healthy() {
     let mut node = after_return();
     check(&mut node, 1, Passed, REPLICA);
     assert_eq!(shown(&node), [1, 2], "it was demoted");
-
-    let mut node = after_return();
-    check(&mut node, 1, Failed, REPLICA);
-    check(&mut node, 1, Passed, PRIMARY);
-    assert_eq!(shown(&node), [1, 2], "it was demoted and promoted");
 
     let mut node = after_return();
     (0..3).for_each(|_| check(&mut node, 2, Inconclusive, &[]));
