@@ -82,7 +82,9 @@ fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { address.to_owned() };
         let [cluster, address] = [cluster, &address].map(shell::quote);
-        warn(format!("to undo: muster instance enable --cluster {cluster} {service} {address}"));
+        warn(format!(
+            "to undo, once it is registered: muster instance enable --cluster {cluster} {service} {address}"
+        ));
     }
 }
 
