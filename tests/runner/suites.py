@@ -419,6 +419,7 @@ CPU_HEAVY = (
     "cluster::configs::c073_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
+    "conformance::hot_swap::fix_for_a_crashing_check_*",
     "muster-wasm/plugins::guests::endless_loop::*",
     "muster-wasm/plugins::guests::loops_when_described::*",
     "probes::projects::*_in_python*",

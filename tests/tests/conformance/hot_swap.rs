@@ -100,6 +100,13 @@ fn healthy_count(node: &Node) -> usize {
     list.as_array().into_iter().flatten().filter(|instance| instance["healthy"] == true).count()
 }
 
+/// Waits until a field of the last verdict on an instance has this value.
+fn wait_for_verdict(node: &Node, port: u16, field: &str, value: &str) {
+    let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port={port}");
+    let last = || node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone();
+    eventually(COMMAND_TIMEOUT, || ensure(last()[field] == value, || last().to_string()));
+}
+
 /// Polls continuously for instances that are reported unhealthy.
 struct HealthWatcher {
     stopped: Arc<AtomicBool>,
@@ -285,6 +292,8 @@ fn fix_for_a_quarantined_check_is_compared_before_it_ends_the_quarantine() {
 
     // To the node, a closed port is the same as a wrong version that fails every instance.
     plugin_ok(&node, &["quarantine", "guest"]);
+    // A probe that began before the quarantine must not find the port closed.
+    (1..=INSTANCES).for_each(|port| wait_for_verdict(&node, port, "code", "plugin.called-off"));
     let watcher = HealthWatcher::start(&node);
     drop(target);
     let (_, refusal) = install("counts_calls");
@@ -392,16 +401,14 @@ fn quarantined_plugin_is_not_called_and_health_is_unchanged() {
     let watcher = HealthWatcher::start(&node);
     let (succeeded, output) = plugin(&node, &["quarantine", "guest"]);
     assert!(succeeded && output.contains("quarantined"), "{output}");
-    let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port=1");
-    let last = || node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone();
-    eventually(COMMAND_TIMEOUT, || ensure(last()["code"] == "plugin.called-off", || last().to_string()));
+    wait_for_verdict(&node, 1, "code", "plugin.called-off");
     let metric = |name: &str, extra: &str| metric(&node, name, "active", extra);
     assert_eq!(metric("quarantined", ""), 1.0);
     assert!(metric("verdicts_total", ",outcome=\"passed\"") >= f64::from(INSTANCES));
     assert!(metric("p99_microseconds", "") > 0.0 && metric("memory_bytes", "") > 65_535.0);
     let (succeeded, output) = plugin(&node, &["quarantine", "guest", "--release"]);
     assert!(succeeded, "{output}");
-    eventually(COMMAND_TIMEOUT, || ensure(last()["outcome"] == "passed", || last().to_string()));
+    wait_for_verdict(&node, 1, "outcome", "passed");
     watcher.assert_no_flips();
 }
 
