@@ -11,25 +11,22 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a server that begins to act as a primary while another is healthy, in a service that declares a
-    /// single one. It may have restarted with old settings, which a probe cannot tell from a promotion, and
-    /// would then lose the writes that it accepts. The verdict has no role, so no client selects it by that.
+    /// Fails a server that acts as a primary while clients get another one, in a service that declares a single
+    /// one. It may have restarted with old settings, which a probe cannot tell from a promotion, and would then
+    /// lose the writes that it accepts. The verdict has no role, so no client selects it by that.
     pub(super) fn hold_second_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
-        let claims_primary = verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY);
-        if !claims_primary || !subject.expects_single_primary() {
+        if !subject.expects_single_primary() {
             return;
         }
         let published = self.published_facts(subject);
-        let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
-        let is_second = if known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE) {
-            // A replica may replace a primary that is too sick to give verdicts.
-            subject.has_other(roles::is_confirmed_primary)
+        let is_second = if verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY) {
+            let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
+            let was_replica = known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE);
+            // Only a replica may replace a primary that gives no verdicts. A former primary has older data.
+            let is_rival = if was_replica { roles::is_confirmed_primary } else { roles::is_listed_primary };
+            subject.has_other(is_rival) && !subject.is_listed_primary()
         } else {
-            let check = &subject.instance.check;
-            let is_new = check.awaits_role() && published.get(KEY_ROLE).is_none();
-            let is_out_of_service = !subject.is_healthy() || check.awaits_readiness() || is_new;
-            // The other one need not be confirmed: after a failover, it may have no connection left for a probe.
-            is_out_of_service && subject.has_other(roles::is_listed_primary)
+            verdict.outcome == Outcome::Inconclusive && subject.is_superseded_primary(&published)
         };
         if is_second {
             let message = "the server acts as a primary, but another instance already is the primary";
@@ -116,12 +113,19 @@ impl Subject<'_> {
         rejected.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
     }
 
+    /// Returns whether clients get this instance as a primary.
+    fn is_listed_primary(self) -> bool {
+        self.is_any_listed(|one| one.sort_key() == self.instance.sort_key() && roles::is_listed_primary(one))
+    }
+
     /// Returns whether an instance other than this one meets `condition`.
     fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
+        self.is_any_listed(|one| one.sort_key() != self.instance.sort_key() && condition(one))
+    }
+
+    fn is_any_listed(self, condition: impl Fn(&Instance) -> bool) -> bool {
         let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
-        listed
-            .take(MAX_SEARCHED_INSTANCES)
-            .any(|other| other.sort_key() != self.instance.sort_key() && condition(other))
+        listed.take(MAX_SEARCHED_INSTANCES).any(|one| condition(one))
     }
 }

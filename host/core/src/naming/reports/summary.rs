@@ -117,15 +117,15 @@ impl ServiceSnapshot {
         }
     }
 
-    /// Returns the confirmed primaries, if the service declares that it has one. Beside such a primary, the
-    /// rejected ones count too, because they get the writers when it fails.
+    /// Returns the confirmed primaries, if the service declares that it has one. While one is held back beside
+    /// a listed primary, both count, because the first gets the writers when the other fails.
     pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
         self.metadata.as_ref().filter(|stored| facts::declares_single_primary(&stored.metadata))?;
-        let mut found: Vec<_> =
-            self.instances.iter().filter(|one| roles::is_confirmed_primary(one)).collect();
-        if !found.is_empty() {
-            found.extend(self.instances.iter().filter(|one| roles::is_rejected_primary(one)));
-        }
-        Some(found)
+        let find = |condition: fn(&Instance) -> bool| -> Vec<_> {
+            self.instances.iter().filter(|one| condition(one)).collect()
+        };
+        let (listed, held) = (find(roles::is_listed_primary), find(roles::is_rejected_primary));
+        let is_contested = !listed.is_empty() && !held.is_empty();
+        Some(if is_contested { [listed, held].concat() } else { find(roles::is_confirmed_primary) })
     }
 }

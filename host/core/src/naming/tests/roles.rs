@@ -163,8 +163,25 @@ fn primary_without_verdicts_yields_to_its_successor() {
     let mut node = pair(SINGLE_PRIMARY);
     (0..3).for_each(|_| check(&mut node, 1, Inconclusive, &[]));
     check(&mut node, 2, Passed, PRIMARY);
-    check(&mut node, 1, Failed, &[]);
-    assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
+    for (outcome, facts) in [(Inconclusive, &[][..]), (Passed, PRIMARY)] {
+        for _ in 0..4 {
+            check(&mut node, 1, outcome, facts);
+            assert_eq!((shown(&node), role(&node, 1), primaries(&node)), (vec![2], None, vec![2, 1]));
+        }
+    }
+}
+
+#[test]
+fn disabled_primary_does_not_return_beside_its_successor() {
+    let mut node = pair(SINGLE_PRIMARY);
+    node.register_persistent(Instance { enabled: false, ..persistent(1) });
+    check(&mut node, 2, Passed, PRIMARY);
+    check(&mut node, 1, Passed, PRIMARY);
+    node.register_persistent(persistent(1));
+    for _ in 0..4 {
+        assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
+        check(&mut node, 1, Passed, PRIMARY);
+    }
 }
 
 #[test]
@@ -188,6 +205,7 @@ fn returning_primary_stays_unhealthy_while_another_is_healthy() {
     assert_eq!(listed(&node, 2).get("muster.facts.stale"), Some("true"));
     (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
     assert_eq!(shown(&node), [2], "the check of its successor gives no verdicts");
+    assert_eq!(primaries(&node), [2, 1]);
 
     let mut node = after_return();
     check(&mut node, 2, FailedNow, &[]);
