@@ -1,4 +1,4 @@
-//! Leaks its password through the log, standard error or the verdict.
+//! Leaks its password through the log, standard error, a fault or the verdict.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -18,6 +18,8 @@ impl Behaviour for Guest {
         match what(&settings) {
             "log" => host::log(host::Level::Info, &format!("the password is {password}")),
             "stderr" => eprintln!("the password is {password}"),
+            "panic" => panic!("{password} was not accepted"),
+            "fault" => return Err(Fault::Internal(format!("{password} was not accepted"))),
             "quiet" => {
                 if let Ok(connection) = dial::connect(None) {
                     let sent = connection.write(password.as_bytes());

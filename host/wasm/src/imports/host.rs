@@ -12,7 +12,7 @@ use serde_json::json;
 const MAX_LOG_LINE_BYTES: usize = 512;
 
 impl Host for GuestState {
-    fn log(&mut self, level: Level, message: String) -> wasmtime::Result<()> {
+    fn log(&mut self, level: Level, mut message: String) -> wasmtime::Result<()> {
         let started = tokio::time::Instant::now();
         self.call.replay.mark_uncacheable();
         let source = self.call.begin_host_call::<Result<(), Never>>(
@@ -33,6 +33,7 @@ impl Host for GuestState {
             return Ok(());
         }
         self.call.log_lines -= 1;
+        self.call.redact_message(&mut message);
         let plugin = &*self.plugin;
         let message = sanitize::one_line(&message, MAX_LOG_LINE_BYTES);
         if let (Level::Warn, CallScope::Validation(_, warnings)) = (level, &mut self.call.scope) {

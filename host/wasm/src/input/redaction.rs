@@ -4,7 +4,9 @@
 //! data is recorded if any setting holds a secret. Incoming data is recorded with all recognisable encodings
 //! redacted.
 
+use super::sealed_secrets::MIN_REDACTED_LEN;
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
+use muster_core::plugin::{Descriptor, Settings};
 use std::collections::BTreeSet;
 
 /// Redacts the secrets of one call. Deliberately not `Debug`.
@@ -59,6 +61,15 @@ impl SecretRedactor {
     /// Returns whether `text` contains a secret in any known encoding.
     pub(crate) fn occurs_in(&self, text: &str) -> bool {
         self.patterns.iter().any(|pattern| find(text.as_bytes(), pattern).is_some())
+    }
+}
+
+/// Redacts the secret settings in a plugin's message, which may quote a target that echoes them.
+pub(crate) fn redact_message(descriptor: &Descriptor, settings: &Settings, message: &mut String) {
+    let secrets = descriptor.secrets().filter_map(|key| settings.get(key));
+    let mut secrets = secrets.filter(|secret| secret.len() >= MIN_REDACTED_LEN).peekable();
+    if !message.is_empty() && secrets.peek().is_some() {
+        *message = SecretRedactor::new(secrets.cloned()).redact_text(message);
     }
 }
 

@@ -14,7 +14,7 @@ use std::{
 const REFERENCE_PREFIX: &str = "${secret.";
 const REFERENCE_SUFFIX: char = '}';
 /// Minimum length of a secret that is redacted from responses. Shorter ones would match too much other text.
-const MIN_REDACTED_LEN: usize = 4;
+pub(super) const MIN_REDACTED_LEN: usize = 4;
 
 /// The sealed settings of a plugin, each with its placeholder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

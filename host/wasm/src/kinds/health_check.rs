@@ -3,6 +3,7 @@
 use crate::bindings::since_v0_1_7::health_check::exports::muster::plugin::checker;
 use crate::bindings::since_v0_1_7::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
+use crate::input::redaction::redact_message;
 use crate::input::requests::{CheckCall, CheckInput};
 use crate::input::settings_change::SettingsChange;
 use crate::net::handover::Handover;
@@ -243,7 +244,8 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         Err(CallFailure::EndpointTimedOut) => Err(plugin.endpoint_timed_out(report.took)),
         Err(CallFailure::Plugin(error)) => Err(error),
     };
-    let result = result.map(|verdict| {
+    let result = result.map(|mut verdict| {
+        redact_message(&plugin.descriptor, &call.settings, &mut verdict.message);
         explain(verdict, &call.target, &report.scope, &report.notes, report.denial_hint.as_deref())
     });
     if let Ok(verdict) = &result {

@@ -2,7 +2,7 @@
 
 use crate::call_clock;
 use crate::clock_random::NondeterminismFlag;
-use crate::input::redaction::SecretRedactor;
+use crate::input::redaction::{self, SecretRedactor};
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::egress::MissingRule;
@@ -496,6 +496,13 @@ impl CallState {
         if let Some((redactor, call)) = redactor.zip(self.trace.as_mut().and_then(|trace| trace.last_mut())) {
             call.sent = redactor.redact(sent);
             call.received = redactor.redact(received);
+        }
+    }
+
+    /// Redacts the secrets of a check in a message of the guest.
+    pub(crate) fn redact_message(&self, message: &mut String) {
+        if let Some(input) = &self.check_input {
+            redaction::redact_message(&input.descriptor, &input.settings, message);
         }
     }
 

@@ -249,6 +249,16 @@ guests! {
         async fn secrets_do_not_reach_the_trace(stage) {
             crate::traces::no_secret_is_in_a_trace(stage).await;
         }
+        async fn secrets_are_redacted_in_verdicts_and_errors(stage) {
+            let check = stage.check("tells_secrets").await;
+            for what in ["", "panic", "fault"] {
+                let pairs = [("password", "correct horse"), ("what", what)];
+                let settings = Settings::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+                let call = muster_wasm::CheckCall { settings: settings.into(), ..call(stage.silent, "") };
+                let text = format!("{:?}", check.check(call).await.result);
+                assert!(text.contains("************* was not accepted"), "{text}");
+            }
+        }
     }
     memory_bomb {
         async fn is_stopped_at_its_memory_limit(stage) {

@@ -239,7 +239,7 @@ async fn call_with_limits<E: GuestExport>(
     let stderr = |guest: &GuestInstance| guest.store.data().stderr.summary();
     let replay_mismatch = matches!(&call_result, Ok(Err(error)) if error.is::<PrefixMismatch>());
     let mut backtrace = Vec::new();
-    let result = match call_result {
+    let mut result = match call_result {
         Ok(Ok(Ok(output))) => Ok(output),
         Ok(Ok(Err(trouble))) => Err(CallFailure::Plugin(guest_error(plugin, trouble))),
         Ok(Err(error)) if error.is::<RecordedTimeout>() => Err(timeout_failure()),
@@ -261,6 +261,11 @@ async fn call_with_limits<E: GuestExport>(
     };
     if let Some(tape) = &tape {
         tape.scan_log(&guest.store.data().stderr.contents());
+    } else if let Err(CallFailure::Plugin(
+        PluginError::Trap { text, .. } | PluginError::Fault { message: text, .. },
+    )) = &mut result
+    {
+        guest.store.data().call.redact_message(text);
     }
     let cost = CallCost { cpu_time: busy, ..cost(plugin, &guest) };
     if tape.is_none() {
