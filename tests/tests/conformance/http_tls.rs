@@ -130,7 +130,7 @@ fn http_check_supports_tls() {
             "but for localhost",
         ),
         (
-            json!({"tls-ca": "no certificate"}),
+            json!({"tls-ca": "not in PEM format"}),
             "inconclusive",
             "plugin.fault.bad-settings",
             "contains no certificate",
