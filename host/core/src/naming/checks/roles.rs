@@ -11,9 +11,9 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a server that acts as a primary while clients get another one, in a service that declares a single
-    /// one. It may have restarted with old settings, which a probe cannot tell from a promotion, and would then
-    /// lose the writes that it accepts. The verdict has no role, so no client selects it by that.
+    /// Fails a server that acts as a primary while clients get another one, in a service that declares a
+    /// single one. It may have restarted with old settings, which a probe cannot tell from a promotion, and
+    /// would then lose the writes that it accepts. The verdict has no role, so no client selects it by that.
     pub(super) fn hold_second_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
         if !subject.expects_single_primary() {
             return;
@@ -92,7 +92,7 @@ impl Subject<'_> {
         }
         let is_silent = || verdict.outcome.is_failure() && roles::reported(verdict).is_none();
         let may_be_replaced = || self.expects_single_primary() || (had_role && self.rejects_replicas());
-        // Otherwise a known role stays until the instance is healthy, so that a plugin cannot cause a write per check.
+        // Other roles stay until the instance is healthy, so that a plugin cannot cause a write per check.
         let known = current.filter(|role| *role != UNKNOWN_ROLE).or(roles::rejected(verdict));
         known.or(current).or_else(|| (is_silent() && may_be_replaced()).then_some(UNKNOWN_ROLE))
     }

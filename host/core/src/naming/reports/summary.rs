@@ -117,14 +117,15 @@ impl ServiceSnapshot {
         }
     }
 
-    /// Returns the confirmed primaries, if the service declares that it has one. While one is held back beside
-    /// a listed primary, both count, because the first gets the writers when the other fails.
+    /// Returns the confirmed primaries, if the service declares that it has one. While one is held back
+    /// beside a listed primary, both count, because the first gets the writers when the other fails.
     pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
         self.metadata.as_ref().filter(|stored| facts::declares_single_primary(&stored.metadata))?;
         let find = |condition: fn(&Instance) -> bool| -> Vec<_> {
             self.instances.iter().filter(|one| condition(one)).collect()
         };
-        let (listed, held) = (find(roles::is_listed_primary), find(roles::is_rejected_primary));
+        let listed = find(roles::is_listed_primary);
+        let held = find(roles::is_rejected_primary);
         let is_contested = !listed.is_empty() && !held.is_empty();
         Some(if is_contested { [listed, held].concat() } else { find(roles::is_confirmed_primary) })
     }
