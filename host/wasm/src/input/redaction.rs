@@ -4,10 +4,13 @@
 //! data is recorded if any setting holds a secret. Incoming data is recorded with all recognisable encodings
 //! redacted.
 
-use super::sealed_secrets::MIN_REDACTED_LEN;
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use muster_core::plugin::{Descriptor, Settings};
 use std::collections::BTreeSet;
+
+/// Minimum length of a secret that is redacted from responses and messages. Shorter ones would match too much
+/// other text.
+pub(super) const MIN_REDACTED_LEN: usize = 4;
 
 /// Redacts the secrets of one call. Deliberately not `Debug`.
 #[derive(Clone, Default)]

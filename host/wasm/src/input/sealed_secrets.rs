@@ -4,7 +4,7 @@
 //! Responses are redacted, since many servers echo what they receive. A malicious server can still leak the
 //! secret in an unknown encoding, but it has the secret anyway.
 
-use crate::input::redaction::SecretRedactor;
+use crate::input::redaction::{MIN_REDACTED_LEN, SecretRedactor};
 use muster_core::plugin::{Descriptor, Settings};
 use std::{
     collections::BTreeMap,
@@ -13,8 +13,6 @@ use std::{
 
 const REFERENCE_PREFIX: &str = "${secret.";
 const REFERENCE_SUFFIX: char = '}';
-/// Minimum length of a secret that is redacted from responses. Shorter ones would match too much other text.
-pub(super) const MIN_REDACTED_LEN: usize = 4;
 
 /// The sealed settings of a plugin, each with its placeholder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

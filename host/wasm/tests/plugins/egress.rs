@@ -290,7 +290,9 @@ pub async fn sealed_secret_is_sent(fixture: &HostFixture) {
         verdict_message(check.check(call(fixture.silent, "told token")).await.result),
         "${secret.token}"
     );
-    assert_eq!(verdict_message(check.check(call(fixture.silent, "told other")).await.result), "not sealed");
+    // The host masks the value that the guest repeats, so the guest has received it.
+    let told = verdict_message(check.check(call(fixture.silent, "told other")).await.result);
+    assert_eq!(told, "*".repeat("not sealed".len()));
     let (received, server) = recording_server().await;
     let run = check.check(call(server, "header Bearer ${secret.token}")).await;
     assert_eq!(verdict_message(run.result), "200 hello");
@@ -345,7 +347,7 @@ async fn recording_server() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
 pub async fn unsealed_secret_is_not_substituted(fixture: &HostFixture) {
     let check = fixture.check("reaches_beyond").await;
     let call = |mode: &str| check_call(fixture, &[("what", mode), ("token", SECRET)]);
-    assert_eq!(verdict_message(check.check(call("told token")).await.result), SECRET);
+    assert_eq!(verdict_message(check.check(call("told token")).await.result), "*".repeat(SECRET.len()));
     let run = check.check(call("header ${secret.token}")).await;
     assert_eq!(denial_hint(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\"]");
     assert!(verdict_message(run.result).contains("Denied"));
