@@ -308,12 +308,14 @@ fn fix_for_a_quarantined_check_is_compared_before_it_ends_the_quarantine() {
 /// The same holds where a version crashes on too few instances for a quarantine.
 #[test]
 fn fix_for_a_crashing_check_pauses_before_it_fails_a_healthy_instance() {
-    let (dir, upload_dir) =
-        (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary directory"));
-    let (node, target) = (node(dir.path()), healthy_target());
+    let dir = plugin_dir("subtly_wrong:honest");
+    let upload_dir = TempDir::new().expect("a temporary directory");
+    let node = node(dir.path());
+    let target = healthy_target();
     populate(&node, &target);
     let breaking = LineTarget::open(LineScript::Greet(b"abort".to_vec()));
-    let (cluster, checker) = (format!("serviceName={SERVICE}&clusterName=B"), encode(r#"{"type":"guest"}"#));
+    let cluster = format!("serviceName={SERVICE}&clusterName=B");
+    let checker = encode(r#"{"type":"guest"}"#);
     node.put(format!(
         "/nacos/v1/ns/cluster?{cluster}&checkPort=1&useInstancePort4Check=true&healthChecker={checker}"
     ))
