@@ -13,6 +13,8 @@ use muster_core::naming::{
 use muster_core::scope::Scope;
 use muster_core::{ClientId, Millis, ServiceKey};
 
+/// No provider has this address, so the ID of a subscriber's connection is never that of a provider's.
+const SUBSCRIBER_IP: &str = "10.0.4.1";
 /// The lead of each node's list time, in thousandths of the largest one.
 const CLOCK_LEADS: [u64; 5] = [0, 1_000, 400, 0, 700];
 /// The longest time in which a node learns that a push has failed.
@@ -144,7 +146,7 @@ impl World {
         if let Some(node) = self.node_of(index) {
             self.step(node, |naming, now| naming.disconnect(now, &previous));
         }
-        let client = ClientId::Connection(format!("{}_10.0.3.{index}_1", self.now).into());
+        let client = ClientId::Connection(format!("{}_{SUBSCRIBER_IP}_{index}", self.now).into());
         let connected_to = Some((node, self.incarnation(node)));
         let subscriber = &mut self.subscribers.all[index];
         (subscriber.client, subscriber.connected_to) = (client.clone(), connected_to);
@@ -154,7 +156,7 @@ impl World {
             client: client.clone(),
             login: None,
             service: subscriber.service.clone(),
-            ip: "10.0.3.1".into(),
+            ip: SUBSCRIBER_IP.into(),
             port: 0,
             clusters: "".into(),
             agent: "".into(),
