@@ -100,6 +100,13 @@ impl Naming {
         if update.finding == Finding::Recovered {
             return self.checks.confirm_recovery(Subject { service: self.registry.view(service), instance });
         }
+        // A member that lags may probe with a replaced check. The newcomer would then count as one that
+        // arrived under that check, and get calls.
+        if let Finding::NotReady { revision } = &update.finding
+            && instance.check.revision() != Some(revision)
+        {
+            return;
+        }
         let record = instance.check.updated(update);
         let record = self.registry.share_record(record);
         if self.registry.set_record(client, service, *position, record)

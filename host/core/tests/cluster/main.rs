@@ -22,13 +22,15 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 /// Seeds that failed once, by plan. They always run.
-const REGRESSION_SEEDS: [(&str, u64); 7] = [
+const REGRESSION_SEEDS: [(&str, u64); 9] = [
     ("absent", 62),
     ("skewed", 3),
     ("skewed", 1_026),
     ("blackouts", 63),
     ("crashing", 630),
     ("broken_link", 23),
+    ("deploying", 67),
+    ("deploying", 157),
     ("deploying_with_restarts", 25),
 ];
 

@@ -336,6 +336,16 @@ impl World {
         }
     }
 
+    /// The node that probes an HTTP client's process also holds its record. So a probe with an older binding
+    /// has the same effect as a registration under that binding.
+    pub(super) fn record_prober(&mut self, node: usize, port: u16) {
+        let bindings = self.bindings_at(node);
+        let process = self.fleet.processes.iter_mut().rfind(|process| process.port == port).unwrap();
+        if !process.uses_grpc {
+            process.newcomer_under.take_if(|known| *known > bindings);
+        }
+    }
+
     /// Returns the verdict of a probe that starts now.
     pub(super) fn probe_process(&mut self, job: &ProbeJob) -> Outcome {
         let port = job.target.port;

@@ -140,6 +140,9 @@ impl World {
         if let Some(target) = self.targets.get_mut(&address) {
             target.checked[node] = (now, ring);
         }
+        if address.starts_with(FLEET_IP) {
+            self.record_prober(node, job.target.port);
+        }
         let outcome = self.probe_outcome(node, job, &address);
         // A slow probe may outlast its process.
         let delay = 1 + self.up_to(if address.starts_with(FLEET_IP) { 1_500 } else { 40 });
