@@ -152,7 +152,7 @@ test('a replica that the check rejects is no problem', async ({ page }) => {
   await saveBothSizes(page, 'replica');
 });
 
-test('blind checks, warnings and flapping are named although every instance is healthy', async ({ page }) => {
+test('blind checks, warnings and flapping are named although no instance is unhealthy', async ({ page }) => {
   const statuses = [200, 503, 200, 503, 200, 503];
   const server = createServer((_, response) => response.writeHead(statuses.shift() ?? 200).end());
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');
@@ -185,10 +185,11 @@ test('blind checks, warnings and flapping are named although every instance is h
   await expect(main).toContainText(/search is flapping.*Failed 3 times since/);
   await saveBothSizes(page, 'concerns');
   await page.getByRole('link', { name: '3 with problems' }).click();
-  await expect(row(page, '1 / 1')).toHaveText([
-    /cache.*No results.*login is refused/,
-    /search.*Flapping/,
-    /gateway.*Warning/,
+  // The instance of `cache` has never passed, so it counts as pending.
+  await expect(row(page, ' / 1')).toHaveText([
+    /cache.*No results.*login is refused.*0 \/ 1/,
+    /search.*Flapping.*1 \/ 1/,
+    /gateway.*Warning.*1 \/ 1/,
   ]);
   await saveBothSizes(page, 'concerns-services');
   await row(page, 'cache').getByRole('link').click();
