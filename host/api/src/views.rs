@@ -3,7 +3,7 @@
 //! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
 use crate::common::{MissingMember, ServiceParams, is_default};
-use crate::naming::{CheckSource, CheckState, HealthChecker, InstanceOrigin, ServiceSelector};
+use crate::naming::{CheckSource, EffectiveCheck, HealthChecker, InstanceOrigin, ServiceSelector};
 use muster_core::access::LoginEnded;
 use muster_core::concern::Concern;
 use muster_core::incidents::CauseCount;
@@ -46,7 +46,7 @@ types! {
         #[serde(flatten)]
         pub service: ServiceName,
         #[serde(flatten)]
-        pub check: CheckState,
+        pub check: EffectiveCheck,
     }
 
     pub struct ServiceSummaries {

@@ -8,7 +8,7 @@ use muster_api::common::ServiceParams;
 use muster_api::naming::{
     CreateService, DeleteService, DeregisterInstance, GetServiceState, InstanceParams, InstanceState, Pairs,
     PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
-    ServiceSettingsParams, ServiceState, UndoCheck, UpdateInstance, UpdateService, UpdateServiceCluster,
+    ServiceContents, ServiceSettingsParams, UndoCheck, UpdateInstance, UpdateService, UpdateServiceCluster,
     ValidateCheck, ValidatedCheck,
 };
 use muster_api::views::{CheckTest, TestCheck};
@@ -21,7 +21,7 @@ use serde_json::json;
 /// A change to a service, which can be planned before it is sent.
 #[derive(Clone, Debug)]
 pub enum Request {
-    SaveService { state: ServiceState, exists: bool },
+    SaveService { state: ServiceContents, exists: bool },
     DeleteService,
     ReplaceCheck { cluster: String, check: ClusterSettings },
     RemoveCheck { cluster: String },
@@ -35,13 +35,13 @@ pub enum Request {
 
 impl Request {
     /// Creates a service, or replaces its threshold, metadata and selector.
-    pub fn save_service(state: &ServiceState, exists: bool) -> Self {
+    pub fn save_service(state: &ServiceContents, exists: bool) -> Self {
         Self::SaveService { state: state.clone(), exists }
     }
 
     /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`
     /// unless `check` sets it.
-    pub fn set_check(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> Self {
+    pub fn set_check(state: &ServiceContents, cluster: &str, check: &ClusterSettings) -> Self {
         Self::replace_check(cluster, &with_stored_metadata(state, cluster, check))
     }
 
@@ -83,7 +83,11 @@ impl Request {
 }
 
 /// Adds the stored metadata of a service cluster to that of `check`.
-pub fn with_stored_metadata(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> ClusterSettings {
+pub fn with_stored_metadata(
+    state: &ServiceContents,
+    cluster: &str,
+    check: &ClusterSettings,
+) -> ClusterSettings {
     let stored = state.check(cluster).filter(|current| current.is_stored());
     let kept = stored.into_iter().flat_map(|stored| &stored.metadata).map(|(key, value)| (&**key, &**value));
     ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() }
@@ -202,23 +206,23 @@ impl ServiceClient<'_> {
         }
     }
 
-    async fn fetch(&self, options: GetServiceState) -> Result<Option<ServiceState>, RequestFailure> {
+    async fn fetch(&self, options: GetServiceState) -> Result<Option<ServiceContents>, RequestFailure> {
         Ok(self.server.call(&GetServiceState { service: self.service(), ..options }).await?.data)
     }
 
     /// Returns this node's view of the service, or `None` if it does not exist.
-    pub async fn state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn state(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         self.fetch(GetServiceState::default()).await
     }
 
     /// Returns a state to base a write on: it includes every acknowledged write.
-    pub async fn current_state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn current_state(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         let consistency = Some(ReadConsistency::Strong);
         self.fetch(GetServiceState { consistency, registered: true, ..GetServiceState::default() }).await
     }
 
     /// Like [`Self::current_state`], with the origin and the overrides of each instance.
-    pub async fn current_state_with_origins(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn current_state_with_origins(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         let consistency = Some(ReadConsistency::Strong);
         let options =
             GetServiceState { consistency, registered: true, overrides: true, ..GetServiceState::default() };
@@ -226,23 +230,23 @@ impl ServiceClient<'_> {
     }
 
     /// Like [`Self::state`], with the overrides of each instance.
-    pub async fn state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn state_with_overrides(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         self.fetch(GetServiceState { overrides: true, ..GetServiceState::default() }).await
     }
 
     /// Like [`Self::state_with_overrides`], but includes every acknowledged write.
-    pub async fn current_state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn current_state_with_overrides(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         let consistency = Some(ReadConsistency::Strong);
         self.fetch(GetServiceState { consistency, overrides: true, ..GetServiceState::default() }).await
     }
 
     /// Like [`Self::state_with_overrides`], with the concerns of each instance.
-    pub async fn state_with_concerns(&self) -> Result<Option<ServiceState>, RequestFailure> {
+    pub async fn state_with_concerns(&self) -> Result<Option<ServiceContents>, RequestFailure> {
         self.fetch(GetServiceState { overrides: true, concerns: true, ..GetServiceState::default() }).await
     }
 
     /// Turns a missing service into an error.
-    pub fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, Failure> {
+    pub fn existing(&self, state: Option<ServiceContents>) -> Result<ServiceContents, Failure> {
         state.ok_or_else(|| {
             let name = self.key.name();
             let group = self.key.group();

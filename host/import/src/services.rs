@@ -5,7 +5,7 @@ use super::report::Report;
 use super::target::{Mode, is_bad_request};
 use crate::source::{Instance, Record, Service, ServiceName};
 use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedInstance};
-use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
+use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceContents, format_address};
 use muster_api::reasons::ErrorReason;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
@@ -173,13 +173,13 @@ impl SourceServices {
 /// A service on the target.
 struct TargetService<'a> {
     client: ServiceClient<'a>,
-    state: Option<ServiceState>,
+    state: Option<ServiceContents>,
     /// Positions in `state` by address.
     instances: BTreeMap<String, usize>,
 }
 
 impl<'a> TargetService<'a> {
-    fn new(client: ServiceClient<'a>, state: Option<ServiceState>) -> Self {
+    fn new(client: ServiceClient<'a>, state: Option<ServiceContents>) -> Self {
         let instances =
             state.iter().flat_map(|state| &state.instances).map(InstanceState::address).zip(0..).collect();
         Self { client, state, instances }
@@ -273,12 +273,12 @@ impl<'a> TargetService<'a> {
     async fn write(&self, id: &PartId, service: &DurableService, overwrite: bool) -> Result<bool, Failure> {
         let (kind, name) = id;
         let save = |Settings { threshold, metadata, selector }| {
-            let state = ServiceState {
+            let state = ServiceContents {
                 ephemeral: service.ephemeral,
                 protect_threshold: f64::from(threshold),
                 metadata,
                 selector: (&selector).into(),
-                ..ServiceState::default()
+                ..ServiceContents::default()
             };
             Request::save_service(&state, self.state.is_some())
         };

@@ -2,7 +2,7 @@
 
 use super::arguments::ImportArgs;
 use super::progress::Progress;
-use crate::source::{Endpoint, Finding, Selection, Server, Verification};
+use crate::source::{Endpoint, ItemProblem, Selection, Server, Verification};
 use bytes::Bytes;
 use http::StatusCode;
 use muster_base::escape;
@@ -62,7 +62,7 @@ pub(super) fn to_text(verification: &Verification) -> String {
     let Verification { configs, services, differences, unreadable, notes } = verification;
     let mut lines = Vec::new();
     for (label, findings) in [("differs", differences), ("not read", unreadable)] {
-        for Finding { kind, name, reason } in findings {
+        for ItemProblem { kind, name, reason } in findings {
             lines.push(escape::line(&format!("{label}: {kind} {name}: {reason}")).into_owned());
         }
     }

@@ -103,7 +103,8 @@ types! {
     }
 
     /// The effective check of a service cluster.
-    pub struct CheckState {
+    #[schemars(rename = "CheckState")]
+    pub struct EffectiveCheck {
         pub cluster_name: String,
         pub health_checker: HealthChecker,
         /// `null` for the port of each instance.
@@ -158,7 +159,7 @@ codes! {
     }
 }
 
-impl CheckState {
+impl EffectiveCheck {
     /// Returns whether it was set through the API.
     pub fn is_stored(&self) -> bool {
         self.source.kind == CheckSourceKind::Api

@@ -29,7 +29,7 @@ pub fn pairs(metadata: &muster_core::instance::Metadata) -> Pairs {
 }
 
 routes! {
-    GetServiceState: Get "/v3/admin/muster/service-state", Read Services => Option<ServiceState>;
+    GetServiceState: Get "/v3/admin/muster/service-state", Read Services => Option<ServiceContents>;
     GetAddress: Get "/v3/admin/muster/address", Read Services => AddressInstances;
     DrainAddress: Post "/v3/admin/muster/address/drain", Write Services => String;
     GetNacosService: Get "/v3/admin/ns/service", Read Services => NacosService;

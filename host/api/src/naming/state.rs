@@ -1,8 +1,8 @@
 //! A service with its checks and instances, as the CLI reads it.
 
-use super::{CheckState, InstanceOrigin, Pairs, ServiceSelector, pairs};
+use super::{EffectiveCheck, InstanceOrigin, Pairs, ServiceSelector, pairs};
 use crate::common::{MissingMember, ServiceParams, is_default};
-use muster_core::check_state::CheckState as InstanceCheckState;
+use muster_core::check_state::CheckState;
 use muster_core::concern::{Concern, ConcernKind};
 use muster_core::instance::{Instance, Overlay};
 use muster_core::instance_health::Health;
@@ -31,7 +31,8 @@ types! {
 
     // `I` lets the node encode the instances one at a time.
     #[derive(Default)]
-    pub struct ServiceState<I = Vec<InstanceState>> {
+    #[schemars(rename = "ServiceState")]
+    pub struct ServiceContents<I = Vec<InstanceState>> {
         pub namespace_id: String,
         pub group_name: String,
         pub service_name: String,
@@ -43,7 +44,7 @@ types! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub dns_name: Option<String>,
         /// One for each service cluster that has instances or stored settings.
-        pub checks: Vec<CheckState>,
+        pub checks: Vec<EffectiveCheck>,
         pub instances: I,
         /// The members whose `concerns` are missing.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -79,7 +80,7 @@ types! {
     pub struct CheckProgress {
         /// Absent if no check covers the instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub check_state: Option<InstanceCheckState>,
+        pub check_state: Option<CheckState>,
         /// Whether it is hidden from clients until its first pass.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub held_back: bool,
@@ -120,8 +121,8 @@ codes! {
     pub enum ReadConsistency { Local, Strong }
 }
 
-impl ServiceState {
-    pub fn check(&self, cluster: &str) -> Option<&CheckState> {
+impl ServiceContents {
+    pub fn check(&self, cluster: &str) -> Option<&EffectiveCheck> {
         self.checks.iter().find(|check| check.cluster_name == cluster)
     }
 }
@@ -161,7 +162,7 @@ impl InstanceState {
             _ if self.check.held_back => "held-back",
             _ if self.check.unverified => "unverified",
             _ if has(ConcernKind::Unchecked) => "unchecked",
-            Some(InstanceCheckState::Pending) => "pending",
+            Some(CheckState::Pending) => "pending",
             _ if has(ConcernKind::Flapping) => "flapping",
             _ if has(ConcernKind::Warning) => "warning",
             _ => "healthy",

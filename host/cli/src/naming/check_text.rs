@@ -3,7 +3,7 @@
 use super::timing;
 use crate::explain::display_value;
 use crate::output::pairs;
-use muster_api::naming::{CheckDefinition, CheckState, HealthChecker, Pairs};
+use muster_api::naming::{CheckDefinition, EffectiveCheck, HealthChecker, Pairs};
 use muster_base::shell;
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::check_timing;
@@ -68,7 +68,7 @@ pub(super) fn binding_options(check: &CheckDefinition) -> String {
 }
 
 /// Returns the flags of a service cluster's check, without its port.
-pub(super) fn cluster_options(check: &CheckState) -> String {
+pub(super) fn cluster_options(check: &EffectiveCheck) -> String {
     let timing = timing::flags(check_timing::values(&check.metadata.iter().collect()));
     let hides_failing = check.metadata.get(KEY_HIDE_FAILING).is_some_and(|value| value == "true");
     let others = [

@@ -3,7 +3,7 @@
 use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, print_line, warn};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use muster_api::naming::{InstanceState, OriginKind, ServiceState};
+use muster_api::naming::{InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
 use muster_core::facts::LIKELY_MISTAKE;
@@ -43,7 +43,10 @@ pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
 const BRIEF_CONCURRENCY: usize = 16;
 
 /// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
-pub(super) fn without_copies<'a>(state: &'a ServiceState, cluster: &str) -> (Vec<&'a InstanceState>, usize) {
+pub(super) fn without_copies<'a>(
+    state: &'a ServiceContents,
+    cluster: &str,
+) -> (Vec<&'a InstanceState>, usize) {
     let instances = state.instances.iter().filter(|one| one.cluster_name == cluster);
     let (copies, own): (Vec<_>, Vec<_>) = instances
         .partition(|one| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Copied));
@@ -61,7 +64,7 @@ pub(super) fn warn_of_copies(subject: &str, copied: usize) {
 /// Returns whether they do.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
-    state: &ServiceState,
+    state: &ServiceContents,
     (cluster, check): (&str, &ClusterSettings),
     time_limit: Duration,
 ) -> bool {
@@ -108,7 +111,7 @@ fn is_pass(result: &CheckTestResult) -> bool {
 /// Lists the verdicts that would change. Returns whether the healthy instances that were probed pass.
 pub(super) async fn run(
     client: &ServiceClient<'_>,
-    state: &ServiceState,
+    state: &ServiceContents,
     (cluster, check): (&str, &ClusterSettings),
     probes_all: bool,
     output: OutputArgs,

@@ -10,7 +10,7 @@ use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, incidents, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use muster_api::naming::{InstanceState, InstanceValues, ServiceState, SetInstanceHealth};
+use muster_api::naming::{InstanceState, InstanceValues, ServiceContents, SetInstanceHealth};
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -133,7 +133,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
 }
 
 /// Returns the state of a service with everything that the members know of its instances.
-pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<ServiceState, Failure> {
+pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<ServiceContents, Failure> {
     let state = client.state_with_concerns().await?;
     if state.is_none()
         && let Some(state) = super::retire::removed(client).await?.and_then(|removed| removed.health.state)

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::scope::ServiceArgs;
-use muster_api::naming::{InstanceState, ServiceState, format_address};
+use muster_api::naming::{InstanceState, ServiceContents, format_address};
 use muster_base::shell::quote;
 use muster_command::service_client::ServiceClient;
 use muster_settings::declaration::parse_address;
@@ -36,7 +36,7 @@ impl InstanceArgs {
         format!("muster instance {action}{cluster} {} {}", client.arguments(), quote(&self.label()))
     }
 
-    pub(super) fn matching<'a>(&self, state: &'a ServiceState) -> Vec<&'a InstanceState> {
+    pub(super) fn matching<'a>(&self, state: &'a ServiceContents) -> Vec<&'a InstanceState> {
         let matches = |instance: &&InstanceState| {
             (&instance.ip, instance.port) == (&self.address.0, self.address.1)
                 && self.cluster.as_ref().is_none_or(|cluster| *cluster == instance.cluster_name)
@@ -47,7 +47,7 @@ impl InstanceArgs {
     pub(super) fn find<'a>(
         &self,
         client: &ServiceClient<'_>,
-        state: &'a ServiceState,
+        state: &'a ServiceContents,
     ) -> Result<&'a InstanceState, Failure> {
         let service = client.label();
         let address = self.label();

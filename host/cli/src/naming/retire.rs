@@ -3,7 +3,7 @@
 use crate::scope::ServiceArgs;
 use crate::{Failure, print_line};
 use muster_api::codes::SERVICE_NOT_EXIST;
-use muster_api::naming::ServiceState;
+use muster_api::naming::ServiceContents;
 use muster_api::overview::ListIncidents;
 use muster_api::views::{GetServiceDetail, ServiceSummary};
 use muster_command::service_client::{Request, ServiceClient};
@@ -21,7 +21,7 @@ pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure
     if !exists {
         // A service of another kind would refuse its providers.
         let former = removed(&client).await?;
-        current = former.map(|former| ServiceState { ephemeral: former.ephemeral, ..Default::default() });
+        current = former.map(|former| ServiceContents { ephemeral: former.ephemeral, ..Default::default() });
     }
     let mut state = client.existing(current)?;
     let is_running = state.instances.iter().any(|one| one.values.enabled && one.values.weight > 0.0);

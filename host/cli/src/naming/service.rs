@@ -8,7 +8,7 @@ use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
 use crate::scope::{ScopeArgs, ServiceArgs};
 use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::codes::SERVICE_DELETE_FAILURE;
-use muster_api::naming::{CheckSourceKind, CheckState, ServiceState};
+use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_command::arguments::pair;
 use muster_command::service_client::Request;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
@@ -126,7 +126,7 @@ impl ServiceChanges {
         MetadataOwner::Service.warnings(self.metadata.iter().map(|(key, _)| key)).into_iter().for_each(warn);
     }
 
-    fn apply(&self, state: &mut ServiceState) {
+    fn apply(&self, state: &mut ServiceContents) {
         state.protect_threshold = self.protect_threshold.unwrap_or(state.protect_threshold);
         state.metadata.extend(self.metadata.iter().cloned());
         let single_primary = self.single_primary.map(|is_declared| if is_declared { "true" } else { "" });
@@ -182,20 +182,20 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
     print_line("");
     super::instance::print_table(&state.instances);
     let is_chosen =
-        |check: &&CheckState| check.source.kind != CheckSourceKind::Default && check.kind() != NO_CHECKER;
-    for CheckState { cluster_name, .. } in state.checks.iter().filter(is_chosen) {
+        |check: &&EffectiveCheck| check.source.kind != CheckSourceKind::Default && check.kind() != NO_CHECKER;
+    for EffectiveCheck { cluster_name, .. } in state.checks.iter().filter(is_chosen) {
         let (_, copied) = dry_run::without_copies(&state, cluster_name);
         dry_run::warn_of_copies(&format!("the check of cluster {cluster_name}"), copied);
     }
     Ok(())
 }
 
-fn settings_with_options(check: &CheckState) -> String {
+fn settings_with_options(check: &EffectiveCheck) -> String {
     let parts = [settings_text(&check.health_checker), check_text::cluster_options(check)];
     parts.join(" ").trim().to_owned()
 }
 
-fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
+fn check_cells(check: &EffectiveCheck, ephemeral: bool) -> Vec<String> {
     vec![
         check.cluster_name.clone(),
         if ephemeral && check.source.kind == CheckSourceKind::Default { "heartbeats" } else { check.kind() }
@@ -210,7 +210,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
 
 async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), Failure> {
     let client = service.client().await?;
-    let mut state = ServiceState { ephemeral, ..ServiceState::default() };
+    let mut state = ServiceContents { ephemeral, ..ServiceContents::default() };
     changes.warn_of_unknown_keys();
     changes.apply(&mut state);
     client.send(&Request::save_service(&state, false)).await?;

@@ -9,7 +9,7 @@ use crate::output::OutputArgs;
 use crate::plugin::warn_of_missing_checks;
 use crate::scope::ServiceArgs;
 use crate::{Failure, print_line, warn};
-use muster_api::naming::{CheckSourceKind, CheckState, ServiceState};
+use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_base::shell;
 use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
 use muster_core::check_timing;
@@ -69,7 +69,7 @@ pub(crate) struct CheckArgs {
 
 impl CheckArgs {
     /// Returns the check to save.
-    fn requested(&self, state: &ServiceState) -> Result<ClusterSettings, Failure> {
+    fn requested(&self, state: &ServiceContents) -> Result<ClusterSettings, Failure> {
         let stored = state.check(&self.cluster).filter(|current| current.is_stored());
         let (kind, settings, port) = match (&self.kind, stored) {
             (Some(kind), _) => {
@@ -114,8 +114,8 @@ impl CheckArgs {
 }
 
 /// Warns if a service's own check replaces that of a binding with readiness.
-pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Option<&CheckState>) {
-    let Some(CheckState { source, .. }) = replaced.filter(|check| check.readiness) else { return };
+pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Option<&EffectiveCheck>) {
+    let Some(EffectiveCheck { source, .. }) = replaced.filter(|check| check.readiness) else { return };
     warn(format!(
         "a check of its own ends the --readiness that {} has from the {}, so new instances get calls before \
          their first pass. To keep it, use `muster check bind TYPE -n {} --service {} --readiness` instead, \
@@ -128,7 +128,7 @@ pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Optio
 }
 
 /// Warns if all instances of a service are in other service clusters.
-fn warn_of_other_clusters(state: &ServiceState, cluster: &str) {
+fn warn_of_other_clusters(state: &ServiceContents, cluster: &str) {
     let clusters: BTreeSet<_> = state.instances.iter().map(|one| one.cluster_name.as_str()).collect();
     if !clusters.is_empty() && !clusters.contains(cluster) {
         let others = Vec::from_iter(clusters).join(", ");
@@ -139,7 +139,7 @@ fn warn_of_other_clusters(state: &ServiceState, cluster: &str) {
 /// Makes the service's own checks outlive its last instance, unless its metadata says otherwise.
 async fn keep_service(client: &ServiceClient<'_>) -> Result<(), Failure> {
     let mut state = client.existing(client.current_state().await?)?;
-    if !state.metadata.contains_key(KEY_KEEP) && state.checks.iter().any(CheckState::is_stored) {
+    if !state.metadata.contains_key(KEY_KEEP) && state.checks.iter().any(EffectiveCheck::is_stored) {
         state.metadata.insert(KEY_KEEP.into(), "true".into());
         client.send(&Request::save_service(&state, true)).await?;
     }
@@ -193,7 +193,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     }
     let before = state;
     let state = client.existing(client.state().await?)?;
-    if state.check(cluster).is_some_and(CheckState::is_stored) {
+    if state.check(cluster).is_some_and(EffectiveCheck::is_stored) {
         warn_of_lost_readiness(&client, before.check(cluster));
     }
     warn_of_other_clusters(&state, cluster);

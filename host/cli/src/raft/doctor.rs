@@ -4,7 +4,7 @@ use super::super::{Failure, exit};
 use super::{DataDirArgs, format_index};
 use crate::output::OutputArgs;
 use muster_raft::OpenError;
-use muster_raft::offline::{self, DataFileFacts, Examination, Finding, FindingKind};
+use muster_raft::offline::{self, DataFileFacts, DataFileProblem, DataFileProblemKind, Examination};
 use std::fmt::Write;
 
 #[derive(Debug, clap::Args)]
@@ -36,7 +36,7 @@ pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
 
 /// Returns the result for a file that cannot be opened.
 fn unreadable(problem: String, remedy: String) -> Examination {
-    let finding = Finding { kind: FindingKind::Damage, description: problem, remedy };
+    let finding = DataFileProblem { kind: DataFileProblemKind::Damage, description: problem, remedy };
     Examination { facts: DataFileFacts::default(), findings: vec![finding], quarantine: Vec::new() }
 }
 

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Consecutive anomalies that confirm each other.
 /// Twice as many are needed once the baseline has changed on the target.
 const CONFIRMATIONS: u32 = 5;
-/// Maximum number of repetitions that [`Finding::Unconfirmed`] asks for in a row.
+/// Maximum number of repetitions that [`ComparisonOutcome::Unconfirmed`] asks for in a row.
 pub const MAX_REPETITIONS: u32 = 2 * CONFIRMATIONS;
 /// Number of unconfirmed anomalies that one change of the baseline explains.
 const NOISE_WEIGHT: u64 = 4;
@@ -29,7 +29,7 @@ const MAX_TARGETS: usize = 200_000;
 
 /// The conclusion from one pair of calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Finding {
+pub enum ComparisonOutcome {
     /// The versions agree.
     Agreed,
     /// There is an anomaly, and both calls should be repeated to confirm it.
@@ -164,9 +164,9 @@ impl Evidence {
         candidate: ObservedCall,
         baseline: Option<ObservedCall>,
         describe: impl FnOnce() -> Option<Difference>,
-    ) -> Finding {
+    ) -> ComparisonOutcome {
         self.counts.responses += u64::from(candidate.effect.main().is_some());
-        let Some(baseline) = baseline else { return Finding::Other };
+        let Some(baseline) = baseline else { return ComparisonOutcome::Other };
         self.awaited.remove(&target);
         if self.targets.len() >= MAX_TARGETS {
             self.targets.clear();
@@ -184,7 +184,7 @@ impl Evidence {
             self.tallies[anomaly as usize].pending -= 1;
         }
         let difference = LazyCell::new(describe);
-        let finding = self.judge(&mut record, candidate, baseline, || Option::clone(&difference));
+        let outcome = self.judge(&mut record, candidate, baseline, || Option::clone(&difference));
         match record.novelty.record(candidate.effect, baseline.effect) {
             Certainty::Proven => {
                 self.tallies[Anomaly::Difference as usize].confirmed += 1;
@@ -197,12 +197,12 @@ impl Evidence {
             }
             Certainty::No => {}
         }
-        let finding = if record.has_pending_novelty() { Finding::Unconfirmed } else { finding };
+        let outcome = if record.has_pending_novelty() { ComparisonOutcome::Unconfirmed } else { outcome };
         if let Some(anomaly) = record.pending() {
             self.tallies[anomaly as usize].pending += 1;
         }
         self.targets.insert(target, record);
-        finding
+        outcome
     }
 
     fn judge(
@@ -211,7 +211,7 @@ impl Evidence {
         candidate: ObservedCall,
         baseline: ObservedCall,
         describe: impl FnOnce() -> Option<Difference>,
-    ) -> Finding {
+    ) -> ComparisonOutcome {
         let is_main_change = record.baseline.main() != baseline.effect.main();
         let is_change = record.update_baseline(baseline.effect, candidate.effect);
         self.noise += u64::from(is_change);
@@ -220,16 +220,16 @@ impl Evidence {
         let streak = record.streak.take();
         let anomaly = match candidate.effect {
             // The target or its settings may be at fault, and must not block the rollout for all others.
-            _ if baseline.effect.main().is_none() => return Finding::Other,
+            _ if baseline.effect.main().is_none() => return ComparisonOutcome::Other,
             CallEffect::Failure(CallFailure::Suspended) if !matches!(streak, Some((Anomaly::Failure, _))) => {
-                return Finding::Other;
+                return ComparisonOutcome::Other;
             }
             CallEffect::Failure(failure) => {
                 self.counts.count_failure(failure);
                 if matches!(failure, CallFailure::Trap | CallFailure::Invalid) && !record.has_baseline_failed
                 {
                     self.tallies[Anomaly::Failure as usize].confirmed += 1;
-                    return Finding::Other;
+                    return ComparisonOutcome::Other;
                 }
                 Anomaly::Failure
             }
@@ -242,7 +242,7 @@ impl Evidence {
             CallEffect::Result { .. } => {
                 self.counts.agreed += 1;
                 if !self.limits.is_slow(candidate.elapsed_us, baseline.elapsed_us) {
-                    return Finding::Agreed;
+                    return ComparisonOutcome::Agreed;
                 }
                 Anomaly::Slowness
             }
@@ -252,14 +252,14 @@ impl Evidence {
         if is_delay && streak.is_none() {
             // One stall of the node delays all calls in flight, and counts once.
             if candidate.start_us < self.last_delay_end {
-                return Finding::Other;
+                return ComparisonOutcome::Other;
             }
             self.last_delay_end = candidate.start_us.saturating_add(candidate.elapsed_us);
         }
         if is_change {
             record.streak = Some((anomaly, 0));
             // The candidate may have missed the change. Repeating is useless if the baseline keeps changing.
-            return if streak.is_none() { Finding::Unconfirmed } else { Finding::Other };
+            return if streak.is_none() { ComparisonOutcome::Unconfirmed } else { ComparisonOutcome::Other };
         }
         let count =
             streak.filter(|(earlier, _)| *earlier == anomaly).map_or(1, |(_, count)| count.saturating_add(1));
@@ -271,7 +271,7 @@ impl Evidence {
             let all = if is_confirmed { &mut self.confirmed } else { &mut self.unconfirmed };
             merge_differences(all, describe().as_slice());
         }
-        if is_confirmed { Finding::Other } else { Finding::Unconfirmed }
+        if is_confirmed { ComparisonOutcome::Other } else { ComparisonOutcome::Unconfirmed }
     }
 
     /// Records a difference that needs no confirmation, because both versions got the same input.

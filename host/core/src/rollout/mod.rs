@@ -26,7 +26,7 @@ pub use desired::{
 pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
 };
-pub use evidence::{Evidence, Finding, MAX_REPETITIONS};
+pub use evidence::{ComparisonOutcome, Evidence, MAX_REPETITIONS};
 pub use limits::RolloutLimits;
 pub use member::{
     FetchPolicy, MemberStep, MemberVersions, Obstacle, PROVISIONAL_LOOKUP_DELAY, RowProposal, Trial,

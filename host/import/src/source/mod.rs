@@ -12,7 +12,7 @@ mod selection;
 mod sql;
 
 pub use self::http::{Connection, Publication, Publishers, ServiceCache};
-pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
+pub use self::http::{Digest, Endpoint, ItemProblem, Server, ServerOptions, Verification};
 pub use error::Error;
 pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{

@@ -1,7 +1,7 @@
 //! Consistency checks for a data file.
 
 use super::open_read_only;
-use super::report::{DataFileFacts, Examination, Finding, FindingKind};
+use super::report::{DataFileFacts, DataFileProblem, DataFileProblemKind, Examination};
 use crate::error::{OpenError, rebuild_advice, remedy};
 use crate::membership::group::RaftGroupId;
 use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord, SnapshotRecord, VoteRecord};
@@ -54,7 +54,7 @@ struct Examiner<'a> {
     path: &'a Path,
     txn: &'a ReadTransaction,
     facts: DataFileFacts,
-    findings: Vec<Finding>,
+    findings: Vec<DataFileProblem>,
 }
 
 struct LogBounds {
@@ -65,8 +65,8 @@ struct LogBounds {
 
 impl Examiner<'_> {
     fn report_damage(&mut self, description: impl Into<String>) {
-        self.findings.push(Finding {
-            kind: FindingKind::Damage,
+        self.findings.push(DataFileProblem {
+            kind: DataFileProblemKind::Damage,
             description: description.into(),
             remedy: remedy(self.path),
         });
@@ -121,8 +121,8 @@ impl Examiner<'_> {
         self.check_bounds(&bounds);
         self.check_membership(&membership, &bounds)?;
         if let Some(Some(member)) = self.meta::<Option<u64>>(meta::GIVEN_UP_BY)? {
-            self.findings.push(Finding {
-                kind: FindingKind::Membership,
+            self.findings.push(DataFileProblem {
+                kind: DataFileProblemKind::Membership,
                 description: format!("its group was given up by `muster raft recover` on member {member}"),
                 remedy: "Move the data directory to a safe place, and start the node, which then joins that \
                          member. Recover this node only to discard the recovered cluster's data."
@@ -182,8 +182,8 @@ impl Examiner<'_> {
     fn check_commands(&mut self, index: u64, batch: &CommandBatch) {
         for (number, command) in batch.commands.iter().enumerate() {
             let Err(error) = command.decode() else { continue };
-            self.findings.push(Finding {
-                kind: FindingKind::Quarantine,
+            self.findings.push(DataFileProblem {
+                kind: DataFileProblemKind::Quarantine,
                 description: format!(
                     "this release does not know command {number} of log entry {index}: \
                     {error}"
@@ -208,7 +208,11 @@ impl Examiner<'_> {
             if last_log.is_none() && !bounds.applied.membership.membership().is_only_voter(self.facts.node) {
                 let remedy =
                     "A snapshot was not installed. Start the node: it fetches the snapshot again.".into();
-                self.findings.push(Finding { kind: FindingKind::Damage, description, remedy });
+                self.findings.push(DataFileProblem {
+                    kind: DataFileProblemKind::Damage,
+                    description,
+                    remedy,
+                });
                 return;
             }
             self.report_damage(description);
@@ -256,8 +260,8 @@ impl Examiner<'_> {
         let was_member = retired.contains_key(&node)
             || bounds.applied.membership.membership().addresses().contains_key(&node);
         if was_member && !membership.addresses().contains_key(&node) {
-            self.findings.push(Finding {
-                kind: FindingKind::Membership,
+            self.findings.push(DataFileProblem {
+                kind: DataFileProblemKind::Membership,
                 description: format!("node {node} is no longer a member of its group"),
                 remedy: format!("To have it join again, {}.", rebuild_advice(self.path)),
             });
@@ -305,8 +309,8 @@ impl Examiner<'_> {
         let unlisted = self.facts.quarantined.saturating_sub(commands.len().min(MAX_LISTED_FINDINGS) as u64);
         if unlisted > 0 {
             let description = format!("{unlisted} more commands are in quarantine");
-            self.findings.push(Finding {
-                kind: FindingKind::Quarantine,
+            self.findings.push(DataFileProblem {
+                kind: DataFileProblemKind::Quarantine,
                 description,
                 remedy: unknown_command_remedy(self.path),
             });
@@ -324,7 +328,7 @@ fn unknown_command_remedy(path: &Path) -> String {
     )
 }
 
-fn quarantine_finding(entry: &QuarantinedCommand, path: &Path) -> Finding {
+fn quarantine_finding(entry: &QuarantinedCommand, path: &Path) -> DataFileProblem {
     let QuarantinedCommand { index, number, bytes, reason, command } = entry;
     let description =
         format!("command {number} of log entry {index} ({bytes} bytes) is in quarantine: {reason}");
@@ -339,7 +343,7 @@ fn quarantine_finding(entry: &QuarantinedCommand, path: &Path) -> Finding {
             rebuild_advice(path)
         ),
     };
-    Finding { kind: FindingKind::Quarantine, description, remedy }
+    DataFileProblem { kind: DataFileProblemKind::Quarantine, description, remedy }
 }
 
 /// Describes a value that is corrupt or cannot be decoded. I/O errors are passed on.

@@ -15,7 +15,7 @@ pub use crate::error::remedy;
 pub use export::{ExportError, ExportSummary, export};
 pub use inspect::examine;
 pub use recover::{RecoverError, RecoverySummary, recover};
-pub use report::{DataFileFacts, Examination, Finding, FindingKind};
+pub use report::{DataFileFacts, DataFileProblem, DataFileProblemKind, Examination};
 pub use restore::{RestoreError, RestoreObserver, RestoreSummary, restore};
 pub use set_aside::set_aside;
 

@@ -1,7 +1,7 @@
 //! Recovers from permanent quorum loss by turning one member into a single-node group.
 
 use super::inspect::examine;
-use super::report::{Finding, FindingKind};
+use super::report::{DataFileProblem, DataFileProblemKind};
 use crate::error::OpenError;
 use crate::membership::group::{FormerGroup, RaftGroupId};
 use crate::schema::records::{AppliedRecord, Member, MembershipRecord, StoredMembershipRecord};
@@ -49,7 +49,7 @@ pub enum RecoverError {
         /// The file.
         path: PathBuf,
         /// The first finding.
-        finding: Finding,
+        finding: DataFileProblem,
     },
     /// It was never part of a group.
     #[error("{path} is empty: the node never belonged to a group, so just start it")]
@@ -92,7 +92,7 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
     let owned_path = || path.to_owned();
     let examination = examine(path)?;
     if let Some(finding) =
-        examination.findings.into_iter().find(|finding| finding.kind == FindingKind::Damage)
+        examination.findings.into_iter().find(|finding| finding.kind == DataFileProblemKind::Damage)
     {
         return Err(RecoverError::Damaged { path: owned_path(), finding });
     }

@@ -12,7 +12,7 @@ pub struct Examination {
     /// State of the file.
     pub facts: DataFileFacts,
     /// Problems found; empty if the file is healthy.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<DataFileProblem>,
     /// The stored quarantined commands.
     pub quarantine: Vec<QuarantinedCommand>,
 }
@@ -54,9 +54,9 @@ pub struct DataFileFacts {
 /// A problem with a data file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Finding {
+pub struct DataFileProblem {
     /// Its category.
-    pub kind: FindingKind,
+    pub kind: DataFileProblemKind,
     /// Description of the problem.
     #[serde(rename = "what")]
     pub description: String,
@@ -64,10 +64,10 @@ pub struct Finding {
     pub remedy: String,
 }
 
-/// Kinds of findings.
+/// The category of a problem with a data file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum FindingKind {
+pub enum DataFileProblemKind {
     /// The file is inconsistent or partly unreadable.
     Damage,
     /// A command could not be applied, or will not be.
@@ -76,7 +76,7 @@ pub enum FindingKind {
     Membership,
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for DataFileProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}\n   {}", self.description, self.remedy)
     }

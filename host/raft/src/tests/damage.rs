@@ -1,7 +1,7 @@
 //! Corruption of a single node's data file.
 
 use crate::backup::BackupWriter;
-use crate::offline::{self, FindingKind};
+use crate::offline::{self, DataFileProblemKind};
 use crate::schema::tables::{LOG, ROWS, row_key};
 use crate::storage::db::{Db, DbError};
 use crate::storage::log_store::entries;
@@ -105,7 +105,7 @@ async fn assert_permanently_disabled(store: Store, path: &Path) {
         assert!(error.to_string().contains("muster raft rebuild --data-dir"), "{error}");
     }
     match offline::examine(path) {
-        Ok(examination) => assert_eq!(examination.findings[0].kind, FindingKind::Damage),
+        Ok(examination) => assert_eq!(examination.findings[0].kind, DataFileProblemKind::Damage),
         Err(error) => assert!(matches!(error, OpenError::Corrupt { .. }), "{error}"),
     }
 }

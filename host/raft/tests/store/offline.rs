@@ -3,7 +3,7 @@
 
 use crate::files::{damaged_copies, populated_file, snapshot_of};
 use crate::support::{Node, model, one_of_each, options, register};
-use muster_raft::offline::{Examination, FindingKind, RecoverError, examine, export, recover};
+use muster_raft::offline::{DataFileProblemKind, Examination, RecoverError, examine, export, recover};
 use muster_raft::{OpenError, RaftOptions};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use serde_json::Value;
@@ -26,7 +26,7 @@ fn last_entry(path: &Path) -> u64 {
 }
 
 #[track_caller]
-fn assert_finding(path: &Path, kind: FindingKind, words: &[&str]) {
+fn assert_finding(path: &Path, kind: DataFileProblemKind, words: &[&str]) {
     let Examination { findings, .. } = examine(path).unwrap();
     let found = findings
         .iter()
@@ -163,7 +163,7 @@ async fn inconsistent_file_is_reported() {
     modify_file(&gap, |txn| drop(txn.open_table(LOG).unwrap().remove(last - 2).unwrap()));
     assert_finding(
         &gap,
-        FindingKind::Damage,
+        DataFileProblemKind::Damage,
         &[&format!("entry {} where entry {} was expected", last - 1, last - 2)],
     );
     assert!(matches!(recover(&gap), Err(RecoverError::Damaged { .. })));
@@ -172,14 +172,18 @@ async fn inconsistent_file_is_reported() {
     modify_file(&entry, |txn| {
         drop(txn.open_table(LOG).unwrap().insert(last - 1, &br#"{"id":1}"#[..]).unwrap())
     });
-    assert_finding(&entry, FindingKind::Damage, &[&format!("log entry {}", last - 1), "cannot be decoded"]);
+    assert_finding(
+        &entry,
+        DataFileProblemKind::Damage,
+        &[&format!("log entry {}", last - 1), "cannot be decoded"],
+    );
 
     let truncated = copy("short");
     modify_file(&truncated, |txn| {
         txn.open_table(LOG).unwrap().retain_in(last - 1.., |_, _| false).unwrap();
         drop(txn.open_table(META).unwrap().remove("copy").unwrap());
     });
-    assert_finding(&truncated, FindingKind::Damage, &["no snapshot covers the rest"]);
+    assert_finding(&truncated, DataFileProblemKind::Damage, &["no snapshot covers the rest"]);
 
     let row = copy("row");
     modify_file(&row, |txn| {
@@ -188,8 +192,12 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row CheckBinding", "Sidecar"]);
-    assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
+    assert_finding(&row, DataFileProblemKind::Damage, &["row CheckBinding", "Sidecar"]);
+    assert_finding(
+        &row,
+        DataFileProblemKind::Damage,
+        &["the snapshot and the rows contain the same entries"],
+    );
 }
 
 #[tokio::test]
@@ -204,12 +212,16 @@ async fn quarantined_and_undecodable_commands_are_reported() {
         drop(txn.open_table(LOG).unwrap().insert(last + 1, entry.as_bytes()).unwrap());
     });
     let command_label = format!("command 0 of log entry {}", last + 1);
-    assert_finding(&path, FindingKind::Quarantine, &["does not know", &command_label, "Rename"]);
+    assert_finding(&path, DataFileProblemKind::Quarantine, &["does not know", &command_label, "Rename"]);
     let node = Node::open(options(&path)).await;
     assert_eq!(node.store.quarantined(), 1);
     node.shutdown().await;
     for _ in 0..2 {
-        assert_finding(&path, FindingKind::Quarantine, &["is in quarantine", &command_label, "Rename"]);
+        assert_finding(
+            &path,
+            DataFileProblemKind::Quarantine,
+            &["is in quarantine", &command_label, "Rename"],
+        );
         let examination = examine(&path).unwrap();
         assert_eq!(
             (examination.findings.len(), examination.quarantine.len()),

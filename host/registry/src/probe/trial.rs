@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::join;
 use muster_core::naming::ProbeJob;
 use muster_core::plugin::{Outcome, PluginKind, Verdict};
-use muster_core::rollout::{CallEffect, Difference, Finding, VerdictSummary, fingerprint};
+use muster_core::rollout::{CallEffect, ComparisonOutcome, Difference, VerdictSummary, fingerprint};
 use muster_rollout::{CallLog, TrialCall, VersionTrial};
 use muster_wasm::{PluginError, PluginHost};
 use std::borrow::Cow;
@@ -78,12 +78,12 @@ impl ObservedProbe {
         let other = fallback.or(shadow);
         let counted = self.trial.as_ref().map(|trial| (trial, self.count(trial, &active, other.as_ref())));
         self.record(&active).await;
-        if let Some((trial, finding)) = counted {
-            self.repeat(trial, finding).await;
+        if let Some((trial, outcome)) = counted {
+            self.repeat(trial, outcome).await;
         }
     }
 
-    fn count(&self, trial: &Trial, active: &CheckAttempt, other: Option<&CheckAttempt>) -> Finding {
+    fn count(&self, trial: &Trial, active: &CheckAttempt, other: Option<&CheckAttempt>) -> ComparisonOutcome {
         let stand_in = other.and_then(|other| self.stand_in(active, other));
         let (candidate, baseline) = if trial.state.is_probation() {
             (Some(active), other)
@@ -91,7 +91,7 @@ impl ObservedProbe {
             (other, Some(stand_in.as_ref().unwrap_or(active)))
         };
         let Some(call) = candidate.and_then(|attempt| self.trial_call(attempt)) else {
-            return Finding::Other;
+            return ComparisonOutcome::Other;
         };
         if let Some(CheckAttempt::Called { result: Ok(_), is_shareable, .. }) = candidate
             && matches!(baseline, Some(CheckAttempt::Called { is_shareable: true, .. }))
@@ -149,27 +149,27 @@ impl ObservedProbe {
 
     /// Probes the target again to confirm an anomaly, and while the stage is behind schedule, so that a
     /// service with few instances takes no longer than a large one. These results do not affect health.
-    async fn repeat(&self, trial: &Trial, mut finding: Finding) {
+    async fn repeat(&self, trial: &Trial, mut outcome: ComparisonOutcome) {
         let Some(_permit) = trial.state.repetition_permit() else { return };
         for round in 0..MAX_EXTRA_COMPARISONS {
-            let (active, other) = match finding {
+            let (active, other) = match outcome {
                 // In turn and in changing order, so that a target that alternates cannot always
                 // favour one version.
-                Finding::Unconfirmed if round % 2 == 0 => {
+                ComparisonOutcome::Unconfirmed if round % 2 == 0 => {
                     (self.call(&self.active).await, self.call(&trial.other).await)
                 }
-                Finding::Unconfirmed => {
+                ComparisonOutcome::Unconfirmed => {
                     let other = self.call(&trial.other).await;
                     (self.call(&self.active).await, other)
                 }
-                Finding::Agreed | Finding::Other => {
-                    if !trial.state.claim_missing_run(finding == Finding::Agreed) {
+                ComparisonOutcome::Agreed | ComparisonOutcome::Other => {
+                    if !trial.state.claim_missing_run(outcome == ComparisonOutcome::Agreed) {
                         return;
                     }
                     join(self.call(&self.active), self.call(&trial.other)).await
                 }
             };
-            finding = self.count(trial, &active, Some(&other));
+            outcome = self.count(trial, &active, Some(&other));
         }
     }
 

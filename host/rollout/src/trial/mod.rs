@@ -12,8 +12,8 @@ use arc_swap::ArcSwap;
 use muster_core::naming::TargetId;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    CallEffect, CallFailure, Difference, Evidence, Finding, ObservedCall, RolloutLimits, RolloutStats,
-    fingerprint, merge_differences,
+    CallEffect, CallFailure, ComparisonOutcome, Difference, Evidence, ObservedCall, RolloutLimits,
+    RolloutStats, fingerprint, merge_differences,
 };
 use muster_wasm::{PluginError, PluginMeter, PluginVersion};
 use parking_lot::{Mutex, MutexGuard};
@@ -182,8 +182,8 @@ impl VersionTrial {
         candidate: TrialCall<'_>,
         baseline: Option<TrialCall<'_>>,
         describe: impl FnOnce() -> Option<Difference>,
-    ) -> Finding {
-        let Some(observed) = candidate.observed(self.record.started) else { return Finding::Other };
+    ) -> ComparisonOutcome {
+        let Some(observed) = candidate.observed(self.record.started) else { return ComparisonOutcome::Other };
         match (candidate.result, baseline.and_then(|call| Some((call.result.ok()?, call.elapsed)))) {
             // Different results take different time, which is no malfunction.
             (Ok(effect), Some((expected, elapsed))) if effect == expected => {

@@ -3,7 +3,7 @@
 
 use super::{TrialCall, VersionTrial};
 use crate::call_result::{CallResult, Origin};
-use muster_core::rollout::{CallEffect, Finding, MAX_REPETITIONS};
+use muster_core::rollout::{CallEffect, ComparisonOutcome, MAX_REPETITIONS};
 use muster_wasm::{PluginError, PluginVersion};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -64,7 +64,8 @@ impl VersionTrial {
                 let after = candidate.result.as_ref().ok()?;
                 before.0.difference(&after.0, &Origin::Current)
             };
-            if self.record(target, candidate.call(), Some(baseline.call()), describe) != Finding::Unconfirmed
+            if self.record(target, candidate.call(), Some(baseline.call()), describe)
+                != ComparisonOutcome::Unconfirmed
             {
                 break;
             }

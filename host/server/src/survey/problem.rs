@@ -58,19 +58,19 @@ pub(crate) struct Problem {
     pub(crate) since: Option<Millis>,
     pub(crate) subject: Subject,
     /// At least one. They may name members and services, so they are only for callers who may read members.
-    pub(crate) findings: Vec<Finding>,
+    pub(crate) findings: Vec<ProblemText>,
 }
 
 /// A problem in words.
 #[derive(Clone, Debug)]
-pub(crate) struct Finding {
+pub(crate) struct ProblemText {
     /// The description of the problem.
     pub(crate) what: String,
     /// The remedy.
     pub(crate) advice: String,
 }
 
-impl Finding {
+impl ProblemText {
     pub(crate) fn new(what: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { what: what.into(), advice: advice.into() }
     }
@@ -86,13 +86,13 @@ pub(crate) enum Subject {
 }
 
 impl Problem {
-    pub(crate) fn new(code: Code, subject: Subject, findings: Vec<Finding>) -> Self {
+    pub(crate) fn new(code: Code, subject: Subject, findings: Vec<ProblemText>) -> Self {
         let severity = if code <= Code::ServiceProtected { Severity::Critical } else { Severity::Warning };
         Self { code, severity, since: None, subject, findings }
     }
 
     pub(crate) fn of_member(code: Code, member: &str, what: String, advice: impl Into<String>) -> Self {
-        let finding = Finding::new(what, advice);
+        let finding = ProblemText::new(what, advice);
         let member = member.to_owned();
         let advice = finding.advice.clone();
         Self::new(code, Subject::Member { member, value: None, detail: None, advice }, vec![finding])

@@ -12,7 +12,7 @@ use crate::plugin::warn_of_missing_checks;
 use crate::{Failure, exit, print_line, runtime, warn};
 use admission::{Admission, admit_bindings};
 use bindings::BindingChange;
-use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster, ServiceState};
+use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster, ServiceContents};
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::namespaces;
@@ -51,7 +51,7 @@ pub(crate) struct ApplyArgs {
 struct ServicePlan<'a> {
     declared: &'a DeclaredService,
     client: ServiceClient<'a>,
-    current: Option<ServiceState>,
+    current: Option<ServiceContents>,
     changes: Vec<Change>,
 }
 
@@ -256,7 +256,7 @@ async fn plan_service(
     client: &ServiceClient<'_>,
     declared: &DeclaredService,
     prune: bool,
-) -> Result<(Option<ServiceState>, Vec<Change>), Failure> {
+) -> Result<(Option<ServiceContents>, Vec<Change>), Failure> {
     let current = client.current_state_with_origins().await?;
     if let Some(current) = current.as_ref().filter(|current| current.ephemeral != declared.ephemeral) {
         let kind = if current.ephemeral { "ephemeral" } else { "persistent" };

@@ -1,6 +1,6 @@
 //! Compares a declared service with its current state.
 
-use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address, pairs};
+use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceContents, format_address, pairs};
 use muster_command::service_client::Request;
 use muster_core::facts;
 use muster_core::instance::KEY_WARNING;
@@ -43,11 +43,11 @@ pub(super) struct Change {
 /// checker equals the declared one. With `prune`, whatever the service has beyond the declaration is removed.
 pub(super) fn plan(
     declared: &DeclaredService,
-    current: Option<&ServiceState>,
+    current: Option<&ServiceContents>,
     stored_checkers: &BTreeSet<&str>,
     prune: bool,
 ) -> Vec<Change> {
-    let new = ServiceState { ephemeral: declared.ephemeral, ..ServiceState::default() };
+    let new = ServiceContents { ephemeral: declared.ephemeral, ..ServiceContents::default() };
     let state = current.unwrap_or(&new);
     let mut changes = Vec::from_iter(service(declared, state, current.is_some(), prune));
 
@@ -100,15 +100,15 @@ pub(super) fn plan(
     changes
 }
 
-fn service(declared: &DeclaredService, state: &ServiceState, exists: bool, prune: bool) -> Option<Change> {
+fn service(declared: &DeclaredService, state: &ServiceContents, exists: bool, prune: bool) -> Option<Change> {
     // The node stores the threshold with single precision.
     let threshold = declared.protect_threshold.filter(|new| *new as f32 != state.protect_threshold as f32);
-    let desired = ServiceState {
+    let desired = ServiceContents {
         ephemeral: state.ephemeral,
         protect_threshold: threshold.unwrap_or(state.protect_threshold),
         metadata: merged(&state.metadata, &declared.metadata, prune),
         selector: state.selector.clone(),
-        ..ServiceState::default()
+        ..ServiceContents::default()
     };
     let mut details =
         Vec::from_iter(difference("protect-threshold", &state.protect_threshold, &desired.protect_threshold));

@@ -111,7 +111,8 @@ fn roll_out(
             probes += 1;
             let is_sampled = fingerprint(&probes).is_multiple_of(2) || evidence.needs_comparison(nth.into());
             for _ in 0..u64::from(is_sampled) + missing.min(16) {
-                let _ = (0..=MAX_REPETITIONS).find(|_| compare(&mut evidence, nth) != Finding::Unconfirmed);
+                let _ = (0..=MAX_REPETITIONS)
+                    .find(|_| compare(&mut evidence, nth) != ComparisonOutcome::Unconfirmed);
             }
         }
     }

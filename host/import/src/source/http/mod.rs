@@ -20,7 +20,7 @@ pub use configs::Digest;
 pub use publications::Publication;
 pub use registrations::Publishers;
 pub use service_cache::ServiceCache;
-pub use verify::{Endpoint, Finding, Verification};
+pub use verify::{Endpoint, ItemProblem, Verification};
 
 use crate::source::error::Error;
 use crate::source::normalize::undeclared_namespace;

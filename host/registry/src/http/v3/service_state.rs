@@ -8,8 +8,8 @@ use crate::http::survey::concerns::InstanceConcerns;
 use crate::http::survey::situation::Survey;
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
-    CheckProgress, CheckState, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck, ServiceState,
-    UndoCheck, ValidateCheck, ValidatedCheck, pairs,
+    CheckProgress, EffectiveCheck, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck,
+    ServiceContents, UndoCheck, ValidateCheck, ValidatedCheck, pairs,
 };
 use muster_cluster::{Aggregated, missing_members};
 use muster_core::access::Action;
@@ -92,7 +92,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
     let Some(published) = call.app.published().get(&key) else { return respond::<GetServiceState>(&None) };
     let snapshot = published.snapshot.clone();
     let stored = snapshot.metadata.clone().unwrap_or_default();
-    let state = ServiceState {
+    let state = ServiceContents {
         namespace_id: key.namespace().to_owned(),
         group_name: key.group().to_owned(),
         service_name: key.name().to_owned(),
@@ -109,14 +109,14 @@ async fn state(call: &Call<'_>) -> HttpResult {
 }
 
 /// Renders the check of every service cluster that has instances or stored settings.
-fn checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
+fn checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<EffectiveCheck> {
     let rules = call.app.published().check_rules();
     let view = |cluster| check_state(call, snapshot, cluster, snapshot.check_of(&rules, cluster));
     clusters(snapshot).into_iter().map(view).collect()
 }
 
 /// Renders the checks that are in effect in a service, except those of bindings.
-pub(super) fn unbound_checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
+pub(super) fn unbound_checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<EffectiveCheck> {
     let rules = call.app.published().check_rules();
     let is_listed = |check: &SelectedCheck| match check.source {
         CheckSource::Binding { .. } => false,
@@ -142,7 +142,7 @@ fn check_state(
     snapshot: &ServiceSnapshot,
     cluster: &str,
     check: SelectedCheck,
-) -> CheckState {
+) -> EffectiveCheck {
     let may_write = call.principal.allows(Action::Write, &(&snapshot.key).into());
     let plugins = &call.app.plugins;
     let bound = check.bound();
@@ -151,7 +151,7 @@ fn check_state(
         Some(bound) => checker::view_for(plugins, &bound.settings.checker, false),
         None => checker::selected_view(plugins, &check, may_write),
     };
-    CheckState {
+    EffectiveCheck {
         cluster_name: cluster.to_owned(),
         health_checker,
         readiness: bound.is_some_and(|bound| bound.readiness),

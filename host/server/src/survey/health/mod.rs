@@ -1,6 +1,6 @@
 //! The verdict on the whole cluster, as `muster status` shows it.
 
-use super::problem::{self, Finding, Impact, Problem};
+use super::problem::{self, Impact, Problem, ProblemText};
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegistration};
 use muster_api::migration::MigrationSummary;
 use muster_core::migration::MAX_LAG;
@@ -120,7 +120,7 @@ pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummar
 
 pub(crate) fn coded_findings(problem: &Problem) -> impl Iterator<Item = CodedFinding> {
     let code = json!(problem.code).as_str().unwrap_or_default().to_owned();
-    problem.findings.iter().map(move |Finding { what, advice }| CodedFinding {
+    problem.findings.iter().map(move |ProblemText { what, advice }| CodedFinding {
         code: code.clone(),
         what: what.clone(),
         advice: advice.clone(),

@@ -1,7 +1,7 @@
 //! Problems of services and of configuration listeners.
 
 use crate::survey::cluster::ClusterSurvey;
-use crate::survey::problem::{Finding, Problem, Subject};
+use crate::survey::problem::{Problem, ProblemText, Subject};
 use muster_api::overview::ProblemCode as Code;
 use muster_api::views::ServiceSummary;
 use muster_base::date::format_utc;
@@ -161,7 +161,7 @@ fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &s
     Problem::new(
         code,
         Subject::Service { service: Box::new(service.clone()) },
-        vec![Finding::new(what, advice)],
+        vec![ProblemText::new(what, advice)],
     )
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn of_configs(
     let problems = found.into_iter().map(|(key, (listeners, since))| {
         let [namespace_id, group_name, data_id] =
             [key.namespace(), key.group(), key.data_id()].map(str::to_owned);
-        let finding = Finding::new(
+        let finding = ProblemText::new(
             format!(
                 "the configuration {namespace_id}/{group_name}/{data_id} is out of date on {listeners} \
                      of its listeners"

@@ -2,7 +2,7 @@
 
 use super::member::write_failure;
 use crate::survey::cluster::ClusterSurvey;
-use crate::survey::problem::{Finding, Problem, Subject};
+use crate::survey::problem::{Problem, ProblemText, Subject};
 use muster_api::members::{MemberCondition, RaftMember};
 use muster_api::overview::ProblemCode as Code;
 use muster_cluster::raft_address;
@@ -33,7 +33,7 @@ pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
             "there is no leader with a quorum; {} of the {} voters respond",
             quorum.up, quorum.voters
         );
-        findings.push(Finding::new(what, "start or repair the members that have a problem"));
+        findings.push(ProblemText::new(what, "start or repair the members that have a problem"));
     }
     let since = survey.activities().filter_map(|activity| activity.leaderless_since).min();
     Some(Problem::new(Code::NoQuorum, Subject::Quorum { quorum }, findings).with_since(since))

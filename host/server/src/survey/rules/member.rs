@@ -1,7 +1,7 @@
 //! Problems that a member reports about itself, or that the leader reports about it.
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
-use crate::survey::problem::{Finding, Problem};
+use crate::survey::problem::{Problem, ProblemText};
 use muster_api::access::{ClientAccess, ProviderStatus};
 use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
@@ -151,12 +151,12 @@ fn readiness(name: &str, status: &StatusReport) -> Option<Problem> {
 /// Without a quorum, the failures of all members are one problem.
 fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<Problem> {
     let reason = status.writes_possible.failure().filter(|_| survey.quorum().available)?;
-    let Finding { what, advice } = write_failure(survey, name, &status.writes_possible);
+    let ProblemText { what, advice } = write_failure(survey, name, &status.writes_possible);
     Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
 }
 
 /// Describes failing durable writes.
-pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &MemberCondition) -> Finding {
+pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &MemberCondition) -> ProblemText {
     let reason = writes.failure().unwrap_or_default();
     let cause = writes.write_failure_cause();
     let advice = if cause == Some(ErrorReason::DiskFull) {
@@ -174,7 +174,7 @@ pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &Memb
          lost, run `muster raft recover` on one remaining member. If the unreachable members run and have a \
          leader, stop the member that fails writes within three minutes, so that its SDK clients move"
     };
-    Finding::new(format!("durable writes fail through {members}: {reason}"), advice)
+    ProblemText::new(format!("durable writes fail through {members}: {reason}"), advice)
 }
 
 fn progress(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> {

@@ -1,7 +1,7 @@
 //! Problems of plugins.
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
-use crate::survey::problem::{Finding, Problem, Subject};
+use crate::survey::problem::{Problem, ProblemText, Subject};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
 use muster_base::shell;
@@ -15,11 +15,11 @@ struct Reports {
     members: BTreeSet<String>,
     /// The date and message of the oldest failure.
     oldest: Option<(Millis, String)>,
-    findings: Vec<Finding>,
+    findings: Vec<ProblemText>,
 }
 
 impl Reports {
-    fn add(&mut self, member: &str, finding: Finding) {
+    fn add(&mut self, member: &str, finding: ProblemText) {
         self.members.insert(member.to_owned());
         self.findings.push(finding);
     }
@@ -57,7 +57,7 @@ pub(crate) fn of_plugins(
             if unlisted > 0 && index + 1 == failures.len() {
                 reports.add(
                     name,
-                    Finding::new(
+                    ProblemText::new(
                         format!("{name} has {unlisted} more lasting plugin failures"),
                         "see its log, and the metric muster_health_unchecked",
                     ),
@@ -86,7 +86,7 @@ pub(crate) fn of_rollouts(
             |member: &&SurveyedMember| member.status.iter().any(|own| own.paused_rollouts.contains(name));
         let members = survey.members.iter().filter(is_paused).map(|member| member.listed.address.as_str());
         let members = members.collect::<Vec<_>>().join(", ");
-        let finding = Finding::new(
+        let finding = ProblemText::new(
             format!(
                 "the rollout of the plugin {name} is paused on {members}: the new version differs from \
                      the active one"
@@ -112,8 +112,8 @@ fn detail(failure: &PluginFailure, may_read_members: bool) -> String {
     }
 }
 
-fn quarantine(member: &str, plugin: &str) -> Finding {
-    Finding::new(
+fn quarantine(member: &str, plugin: &str) -> ProblemText {
+    ProblemText::new(
         format!(
             "{member} has quarantined the plugin {plugin}, after repeated faults or at an operator's request"
         ),
@@ -123,7 +123,7 @@ fn quarantine(member: &str, plugin: &str) -> Finding {
     )
 }
 
-fn describe(member: &str, failure: &PluginFailure) -> Finding {
+fn describe(member: &str, failure: &PluginFailure) -> ProblemText {
     let PluginFailure { plugin, message, count, .. } = failure;
     let service = failure.service().unwrap_or_default();
     let target = failure.target.as_deref().unwrap_or("-");
@@ -161,5 +161,5 @@ fn describe(member: &str, failure: &PluginFailure) -> Finding {
     } else {
         format!("has failed {count} times")
     };
-    Finding::new(format!("on {member}, {subject} {state} since {since}: {message}"), advice)
+    ProblemText::new(format!("on {member}, {subject} {state} since {since}: {message}"), advice)
 }

@@ -27,7 +27,7 @@ const MAX_UNANSWERED: usize = 2 * CONCURRENCY;
 
 /// An item that differs, or that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-pub struct Finding {
+pub struct ItemProblem {
     /// `config`, `service` or `listing`.
     pub kind: &'static str,
     /// `NAMESPACE/GROUP/NAME`, or what was listed.
@@ -44,9 +44,9 @@ pub struct Verification {
     /// Services whose instance lists were read from both sides.
     pub services: usize,
     /// The items that differed in two readings.
-    pub differences: Vec<Finding>,
+    pub differences: Vec<ItemProblem>,
     /// The items that could not be compared.
-    pub unreadable: Vec<Finding>,
+    pub unreadable: Vec<ItemProblem>,
     /// The items that the source does not have or cannot list.
     pub notes: Vec<&'static str>,
 }
@@ -61,12 +61,12 @@ enum Item {
 }
 
 impl Item {
-    fn finding(&self, reason: String) -> Finding {
+    fn finding(&self, reason: String) -> ItemProblem {
         let (kind, name) = match self {
             Self::Config { name, .. } => ("config", name),
             Self::Service(name) => ("service", name),
         };
-        Finding { kind, name: format!("{}/{}/{}", name.namespace, name.group, name.name), reason }
+        ItemProblem { kind, name: format!("{}/{}/{}", name.namespace, name.group, name.name), reason }
     }
 }
 
@@ -125,7 +125,11 @@ impl Verification {
     /// Returns a listing, or records its failure and returns an empty one.
     fn listed<L: Default>(&mut self, name: &str, listing: Result<L, Fault>) -> L {
         listing.unwrap_or_else(|fault| {
-            self.unreadable.push(Finding { kind: "listing", name: name.into(), reason: fault.to_string() });
+            self.unreadable.push(ItemProblem {
+                kind: "listing",
+                name: name.into(),
+                reason: fault.to_string(),
+            });
             L::default()
         })
     }
