@@ -92,7 +92,7 @@ pub(super) struct StatusReport {
     pub(super) withdrawn: bool,
     /// Its Raft group, once it has joined one.
     pub(super) group: Option<RaftGroupId>,
-    /// The groups that recoveries have given up for that group. Releases before 0.8.0 omit them.
+    /// The groups that recoveries have given up for that group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) former_groups: Vec<FormerGroup>,
     /// The member itself and those it has reached.

@@ -88,6 +88,8 @@ fn derive_key(setting: &'static str, secret: &Secret) -> Result<Key, WeakSecret>
 }
 
 /// The identity that each side sends in the handshake.
+///
+/// The defaults let this node read the hello of any release, and so report why it refuses an old one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PeerHello {
     /// Member id.
@@ -103,20 +105,19 @@ pub(super) struct PeerHello {
     /// Decides which of two members of different Raft groups withdraws.
     #[serde(default)]
     pub(super) standing: Standing,
-    /// Whether it started its group without data. Releases before 0.6.0 omit it.
+    /// Whether it started its group without data.
     #[serde(default)]
     pub(super) is_founder: bool,
-    /// Present if it is the only voter of its group. Releases before 0.7.0 omit it.
+    /// Present if it is the only voter of its group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sole_voter: Option<Contender>,
-    /// Whether it is an empty sole voter that admits no node yet. Releases before 0.7.0 omit it.
+    /// Whether it is an empty sole voter that admits no node yet.
     #[serde(default)]
     pub(super) awaits_members: bool,
-    /// Whether it dials an address that its lookup does not name. Releases before 0.7.0 omit it.
+    /// Whether it dials an address that its lookup does not name.
     #[serde(default)]
     pub(super) is_unlisted_dial: bool,
     /// Whether it only checks which node has the address, and closes the connection after the handshake.
-    /// Releases before 0.8.0 omit this field and the next two.
     #[serde(default)]
     pub(super) is_address_check: bool,
     /// The groups that recoveries have given up for its own.

@@ -40,12 +40,9 @@ pub enum InvalidParam {
     #[error("Param 'port' is illegal, the value should be between 0 and 65535.")]
     Port,
     /// A problem that the setting `compat.relaxed-names` removes.
-    #[error("{0} To accept it, set {RELAXED_NAMES_SETTING} = true on the server.")]
+    #[error("{0} To accept it, set compat.relaxed-names = true on the server.")]
     NeedsRelaxedNames(Box<Self>),
 }
-
-/// The setting that [`InvalidParam::NeedsRelaxedNames`] names.
-pub const RELAXED_NAMES_SETTING: &str = "compat.relaxed-names";
 
 /// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.
 struct ParamRule {

@@ -3,7 +3,6 @@
 use super::entry::{Kind, Label};
 use crate::source::{Effect, Notice};
 use muster_core::import::ImportResult;
-use muster_core::validate::RELAXED_NAMES_SETTING;
 use serde_json::{Value, json};
 use std::fmt;
 
@@ -31,10 +30,8 @@ pub(super) struct LeftOut {
 
 impl LeftOut {
     pub(super) fn refused(label: Label, result: &ImportResult, reason: &str) -> Self {
-        // A node of 0.7.0 only names the setting in its message.
-        let is_relaxable = result.relaxable || result.message.contains(RELAXED_NAMES_SETTING);
         let remedy = match result.code.as_str() {
-            _ if is_relaxable => "Or change it in the source and in its clients",
+            _ if result.relaxable => "Or change it in the source and in its clients",
             "invalid-name" => "Rename it in the source and in its clients",
             "admission" => "Change it in its application",
             "param-check" => "Change it in its application, or set naming.param-check = false on the server",

@@ -1,7 +1,7 @@
 //! Error types of the store.
 
 use crate::schema::tables::FORMAT;
-use muster_core::cluster::write_failure::{NO_ROOM, ProposeErrorKind};
+use muster_core::cluster::write_failure::ProposeErrorKind;
 use muster_core::persist::Reply;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
@@ -138,7 +138,7 @@ pub enum ProposeError {
         reason: String,
     },
     /// Disk space is insufficient. Nothing was written.
-    #[error("{NO_ROOM} for more durable data: {reason}")]
+    #[error("no room for more durable data: {reason}")]
     #[serde(rename = "full")]
     DiskFull {
         /// The affected disks.

@@ -39,12 +39,8 @@ pub struct SecondOpinionRequest {
     /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
-    /// Always set. Without it, a member of 0.7.0 never responds with [`SecondOpinion::Shareable`].
-    #[serde(default)]
-    accepts_shareable: bool,
-    /// The sender's version of the check. A member of 0.7.0 neither sends nor compares it.
-    #[serde(default)]
-    version: Option<String>,
+    /// The sender's version of the check.
+    version: String,
 }
 
 /// The response to a [`SecondOpinionRequest`].
@@ -101,11 +97,10 @@ async fn collect_opinions(
     let checker = CheckerSettings::clone(&job.checker);
     let probe = SecondOpinionRequest {
         target: job.target,
-        version: Some(version_of(rollouts, &checker.kind)),
+        version: version_of(rollouts, &checker.kind),
         checker,
         timeout: job.timeout,
         state: job.state,
-        accepts_shareable: true,
     };
     let mut responses: FuturesUnordered<_> = members
         .into_iter()
@@ -172,7 +167,7 @@ impl SecondOpinionProber {
         }
         // Another version answers another question.
         let own_version = version_of(&self.0.rollouts, &request.checker.kind);
-        if request.version.as_ref().is_some_and(|version| *version != own_version) {
+        if request.version != own_version {
             return Some(SecondOpinion::Shareable { outcome: Outcome::Inconclusive });
         }
         let _accepted = self.0.accepted.try_acquire().ok()?;

@@ -66,10 +66,10 @@ pub enum RolloutError {
         /// Plugin name.
         name: String,
     },
-    /// The members still run their own versions, as under 0.7.0.
+    /// The row has no active version yet, or the members have inherited different ones.
     #[error(
-        "the cluster has no common version of {name} yet. Upgrade all members; if they still differ then, \
-         run `muster plugin install FILE` with the version that you want"
+        "the cluster has no common version of {name} yet. If that lasts, run `muster plugin install FILE` \
+         with the version that you want"
     )]
     Unrecorded {
         /// Plugin name.

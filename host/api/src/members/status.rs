@@ -8,7 +8,7 @@ use crate::migration::MigrationSummary;
 use crate::plugins::SkippedPluginFile;
 use crate::reasons::{ErrorReason, HasReason};
 use muster_core::cluster::lag::Lag;
-use muster_core::cluster::write_failure::{NO_LEADER, NO_ROOM, WriteFailure};
+use muster_core::cluster::write_failure::WriteFailure;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_core::incidents::Incident;
 use muster_core::plugin_failure::LastingFailures;
@@ -266,14 +266,6 @@ impl MemberCondition {
     pub fn of_writes(failure: Option<&WriteFailure>) -> Self {
         let cause = failure.and_then(|failure| failure.kind.reason());
         Self { cause, ..Self::from_failure(failure.map(|failure| failure.text.clone())) }
-    }
-
-    /// Returns the cause of failing writes. A member of 0.7.0 sends only the text.
-    pub fn write_failure_cause(&self) -> Option<ErrorReason> {
-        let known = [(NO_ROOM, ErrorReason::DiskFull), (NO_LEADER, ErrorReason::NoLeader)];
-        let text = self.failure()?;
-        let infer = || known.into_iter().find_map(|(start, cause)| text.starts_with(start).then_some(cause));
-        self.cause.clone().or_else(infer)
     }
 
     /// Returns the reason if the condition does not hold.

@@ -1,12 +1,4 @@
 //! Why durable writes fail through a member.
-//!
-//! Members of 0.7.0 report only a text, and classify those of other members by their first words. Those words
-//! are therefore part of the protocol.
-
-/// The start of every text for [`ProposeErrorKind::DiskFull`].
-pub const NO_ROOM: &str = "no room";
-/// The start of every text for [`ProposeErrorKind::NoLeader`].
-pub const NO_LEADER: &str = "no leader";
 
 /// The failures of one proposal that a client can tell apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -53,8 +53,6 @@ pub struct MemberVersions {
     pub fetches: FetchPolicy,
     /// Whether the row has been current at some time since the start. Before, it may be older than `running`.
     pub is_current: bool,
-    /// Whether all voters can apply a [`VersionOp`].
-    pub is_upgraded: bool,
     /// The time since it last had a leader, if it has none.
     pub leaderless_for: Option<Millis>,
     /// Whether a copy of the candidate's files to all members would have arrived by now.
@@ -123,9 +121,9 @@ pub enum MemberStep {
 /// A change of the row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowProposal {
-    /// An operation that all supported releases can apply.
+    /// A step of a rollout, or a change of the quarantine.
     Rollout(PluginOp),
-    /// An operation that needs upgraded voters.
+    /// An operation that brings a version into the row, or removes all.
     Version(VersionOp),
 }
 
@@ -140,8 +138,6 @@ pub enum Obstacle {
     CannotRunActive(VersionId),
     /// It has no trusted files of the candidate.
     LacksCandidate(VersionId),
-    /// Its changed file waits until all voters are upgraded.
-    Upgrade,
     /// The members ran different versions under 0.7.0.
     Disagreement,
 }
@@ -171,10 +167,8 @@ impl MemberVersions {
         if let Some(refusal) = self.open_refusal(row) {
             return Some(RowProposal::Rollout(refusal.1.clone()));
         }
-        let is_possible =
-            |proposal: &RowProposal| self.is_upgraded || matches!(proposal, RowProposal::Rollout(_));
         let own = self.own_version(row).map(RowProposal::Version).or_else(|| self.file_change(row));
-        own.filter(is_possible).or_else(|| self.vote(row).map(RowProposal::Rollout))
+        own.or_else(|| self.vote(row).map(RowProposal::Rollout))
     }
 
     /// Returns the files to get from the other members.
@@ -202,10 +196,6 @@ impl MemberVersions {
         }
         if let Some(candidate) = row.candidate_files().filter(is_other).filter(|files| self.lacks(files)) {
             return Some(Obstacle::LacksCandidate(candidate.id()));
-        }
-        let has_new_file = self.file.as_ref().filter(is_other).is_some() && self.file_change(row).is_some();
-        if has_new_file && !self.is_upgraded {
-            return Some(Obstacle::Upgrade);
         }
         (row.is_adopted && row.active.is_none()).then_some(Obstacle::Disagreement)
     }

@@ -50,7 +50,6 @@ pub(crate) struct Cluster {
     /// If set, the only version of the lookup that finds members.
     pub(crate) fix: Option<PluginDigests>,
     log: Vec<DesiredPlugin>,
-    is_upgraded: bool,
     /// The versions whose differences were reported and not accepted since, according to the operations.
     unaccepted: BTreeSet<VersionId>,
     random: u64,
@@ -67,19 +66,18 @@ impl Cluster {
             members: (0..size as u64).map(member).collect(),
             fix: None,
             log: vec![DesiredPlugin::default()],
-            is_upgraded: true,
             unaccepted: BTreeSet::new(),
             random: 0,
         }
     }
 
-    /// Returns one to five members, which in a third of the seeds are being upgraded from 0.7.0.
+    /// Returns one to five members, which in a third of the seeds start with the data of 0.7.0.
     pub(crate) fn generate(seed: u64, is_lookup: bool) -> Self {
         let fetches = [FetchPolicy::Nothing, FetchPolicy::Signed, FetchPolicy::All][(seed / 5 % 3) as usize];
         let mut cluster = Self { random: seed, ..Self::new(1 + (seed % 5) as usize, fetches, is_lookup) };
-        cluster.is_upgraded = cluster.random(3) > 0;
+        let is_new = cluster.random(3) > 0;
         for member in 0..cluster.members.len() {
-            if cluster.is_upgraded {
+            if is_new {
                 cluster.copy(member, files(0, 0));
                 cluster.restart(member, true);
                 continue;
@@ -185,22 +183,17 @@ impl Cluster {
             5 | 6 => self.restart(member, false),
             7 => self.restart(member, true),
             8 => self.members[member].is_connected = false,
-            9..=12 => self.members[member].is_connected = true,
-            13 => self.is_upgraded = true,
+            9..=13 => self.members[member].is_connected = true,
             _ if !has_quorum => {}
             14 => self.commit(&RowProposal::Rollout(PluginOp::Accept { serial })),
             15 => self.commit(&RowProposal::Rollout(roll_back(serial))),
             16 => self.commit(&RowProposal::Rollout(roll_back(active_serial))),
             17 | 18 if may_install(&self.members[member].state, &version) => {
                 self.members[member].state.stored.push(version.clone());
-                let proposal = if self.is_upgraded {
-                    RowProposal::Version(VersionOp::Install { version, approved: None, replaces: true })
-                } else {
-                    RowProposal::Rollout(PluginOp::Install { version, approved: None, replaces: true })
-                };
-                self.commit(&proposal);
+                let op = VersionOp::Install { version, approved: None, replaces: true };
+                self.commit(&RowProposal::Version(op));
             }
-            19 if self.is_upgraded && !self.members[0].state.is_lookup && self.random(4) == 0 => {
+            19 if !self.members[0].state.is_lookup && self.random(4) == 0 => {
                 self.commit(&RowProposal::Version(VersionOp::Remove));
             }
             _ => {}
@@ -211,10 +204,7 @@ impl Cluster {
         let row = self.row().clone();
         let new = match proposal {
             RowProposal::Rollout(op) => apply_op(Some(&row), op),
-            RowProposal::Version(op) => {
-                assert!(self.is_upgraded, "{op:?} would not be understood");
-                apply_version_op(Some(&row), op)
-            }
+            RowProposal::Version(op) => apply_version_op(Some(&row), op),
         };
         let Some(new) = new else { return };
         let candidate = new.candidate_files().map(PluginDigests::id);
@@ -222,7 +212,7 @@ impl Cluster {
             RowProposal::Rollout(PluginOp::Pause { .. }) if !new.review.accepted => {
                 self.unaccepted.extend(candidate)
             }
-            RowProposal::Rollout(PluginOp::Accept { .. } | PluginOp::Install { .. })
+            RowProposal::Rollout(PluginOp::Accept { .. })
             | RowProposal::Version(VersionOp::Install { .. })
                 if !new.review.is_paused() =>
             {
@@ -236,9 +226,8 @@ impl Cluster {
         self.log.push(new);
     }
 
-    /// Ends all partitions and the upgrade, and settles.
+    /// Ends all partitions, and settles.
     pub(crate) fn heal(&mut self) {
-        self.is_upgraded = true;
         self.members.iter_mut().for_each(|member| member.is_connected = true);
         self.settle();
     }
@@ -276,7 +265,6 @@ impl Cluster {
         let row = self.log[member.applied].clone();
         let state = &mut member.state;
         state.is_current |= has_leader;
-        state.is_upgraded = self.is_upgraded;
         state.has_awaited_files = true;
         state.leaderless_for = (!has_leader).then(|| state.leaderless_for.unwrap_or_default() + ROUND_TIME);
         state.voters = if quorum.first() == Some(&state.node) { quorum.clone() } else { BTreeSet::new() };

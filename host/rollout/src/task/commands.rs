@@ -7,7 +7,6 @@ use crate::handle::{RolloutCommand, RolloutRequest};
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_core::rollout::{
     DesiredPlugin, PluginDigests, PluginOp, PromoteError, Promotion, RollbackReason, RowProposal, TrialRole,
     VersionId, VersionOp,
@@ -18,7 +17,7 @@ use std::collections::BTreeSet;
 const MIN_DIGITS: usize = 7;
 
 /// The change that a command needs, if any.
-type Change<T = RowProposal> = Result<Option<T>, RolloutError>;
+type Change = Result<Option<PluginOp>, RolloutError>;
 
 impl RolloutTask {
     /// Handles a command. Replies immediately, or once its change has been committed.
@@ -34,7 +33,7 @@ impl RolloutTask {
         let entry = self.request_entry(&identity, &row, &request, actor);
         let rollout = |op: Option<PluginOp>| op.map(RowProposal::Rollout);
         let change = match request {
-            RolloutRequest::Install { package, approved } => self.install(&row, &package, approved).await,
+            RolloutRequest::Install { package, approved } => self.install(&package, approved).await.map(Some),
             RolloutRequest::Promote { to_active } => self.promote(&identity, &row, to_active).map(rollout),
             RolloutRequest::Accept => self.accept(&identity, &row).map(rollout),
             RolloutRequest::RollBack(digest) => self.roll_back(&identity, &row, digest).await.map(rollout),
@@ -60,36 +59,20 @@ impl RolloutTask {
 
     async fn install(
         &mut self,
-        row: &DesiredPlugin,
         package: &PluginPackage,
         approved: Option<String>,
-    ) -> Change {
+    ) -> Result<RowProposal, RolloutError> {
         let identity = package.component.identity();
-        let upgraded = self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL);
         let version = match self.check_admissible(package, VersionOrigin::Installed) {
             Ok(()) => self.store_package(package, VersionOrigin::Installed).await?,
             // An untrusted upload may still select an identical file in this node's directory.
             Err(error) => {
                 let file = self.plugins.get(&identity).and_then(|plugin| plugin.file.clone());
-                let file = file.filter(|file| file.is(&package.digests().id())).ok_or(error)?;
-                upgraded.clone().map(|()| file)?
+                file.filter(|file| file.is(&package.digests().id())).ok_or(error)?
             }
         };
         let replaces = self.active(&identity).is_some();
-        let Err(error) = upgraded else {
-            return Ok(Some(RowProposal::Version(VersionOp::Install { version, approved, replaces })));
-        };
-        // The operations of 0.7.0 are not idempotent, and cannot replace a signature.
-        let op = match row.in_use().find(|named| named.is(&version.id())) {
-            None => Some(PluginOp::Install { version, approved, replaces }),
-            Some(named) if *named != version => return Err(error.into()),
-            Some(_) => row
-                .candidate
-                .as_ref()
-                .filter(|other| other.version != version)
-                .map(|other| withdrawal(other.serial)),
-        };
-        Ok(op.map(RowProposal::Rollout))
+        Ok(RowProposal::Version(VersionOp::Install { version, approved, replaces }))
     }
 
     async fn run_file(&mut self, package: &PluginPackage) -> Result<(), RolloutError> {
@@ -107,12 +90,7 @@ impl RolloutTask {
         Ok(())
     }
 
-    fn promote(
-        &mut self,
-        identity: &PluginIdentity,
-        row: &DesiredPlugin,
-        to_active: bool,
-    ) -> Change<PluginOp> {
+    fn promote(&mut self, identity: &PluginIdentity, row: &DesiredPlugin, to_active: bool) -> Change {
         let Some(candidate) = &row.candidate else { return ensure_rolled_out(identity, row).map(|()| None) };
         let to = if to_active { Promotion::Active } else { Promotion::PastShadow };
         let refused = |source| RolloutError::NotPromotable { name: identity.1.clone(), source };
@@ -131,7 +109,7 @@ impl RolloutTask {
         Ok(Some(PluginOp::Promote { serial: candidate.serial, to }))
     }
 
-    fn accept(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Change<PluginOp> {
+    fn accept(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Change {
         if row.candidate.is_none() {
             ensure_rolled_out(identity, row)?;
         }
@@ -144,7 +122,7 @@ impl RolloutTask {
         identity: &PluginIdentity,
         row: &DesiredPlugin,
         digest: Option<String>,
-    ) -> Change<PluginOp> {
+    ) -> Change {
         let name = || identity.1.clone();
         let own =
             self.store.get(identity).and_then(|entry| entry.active.clone()).filter(|_| row.active.is_none());
@@ -202,7 +180,6 @@ impl RolloutTask {
 
     fn remove(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Result<RowProposal, RolloutError> {
         let name = identity.1.clone();
-        self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL)?;
         if self.bundled.contains(identity) && row.versions().next().is_none() {
             return Err(RolloutError::NotRemovable { name });
         }
@@ -212,12 +189,7 @@ impl RolloutTask {
         }
     }
 
-    fn set_disabled(
-        &self,
-        identity: &PluginIdentity,
-        row: &DesiredPlugin,
-        disabled: bool,
-    ) -> Change<PluginOp> {
+    fn set_disabled(&self, identity: &PluginIdentity, row: &DesiredPlugin, disabled: bool) -> Change {
         if self.active(identity).is_none() && row.active.is_none() {
             return Err(RolloutError::Unknown { name: identity.1.clone(), kind: Some(identity.0) });
         }

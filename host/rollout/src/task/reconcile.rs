@@ -6,7 +6,6 @@ use crate::plugins::{self, PluginIdentity};
 use crate::report::member_name;
 use crate::status::MembersView;
 use muster_core::Millis;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, TrialRole,
@@ -27,7 +26,6 @@ pub(super) struct ClusterView {
     /// This node and the connected voters.
     alive: BTreeSet<u64>,
     voter_count: usize,
-    is_upgraded: bool,
 }
 
 impl ClusterView {
@@ -80,7 +78,6 @@ impl RolloutTask {
             is_leader: status.role == RaftRole::Leader && status.leader.is_some(),
             voter_count: voters.clone().count(),
             alive: voters.filter(|id| *id == status.node_id || connected.contains(id)).collect(),
-            is_upgraded: self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok(),
         };
         let since = self.leaderless_since.unwrap_or_else(|| self.context.clock.now());
         self.leaderless_since = status.leader.is_none().then_some(since);
@@ -139,7 +136,6 @@ impl RolloutTask {
             is_lookup,
             fetches,
             is_current: self.is_current,
-            is_upgraded: self.cluster.is_upgraded,
             leaderless_for: self.leaderless_since.map(|since| now.since(since)),
             has_awaited_files: plugin.installation.0 == row.serial
                 && now.since(plugin.installation.1) >= FILE_PATIENCE,
@@ -270,7 +266,6 @@ fn describe_obstacle(obstacle: &Obstacle, name: &str) -> String {
             "lacks trusted files of {name} {version}, the candidate, and takes no part in its rollout; copy \
              them into plugins.directory"
         ),
-        Obstacle::Upgrade => format!("rolls out the changed file of {name} once all members are upgraded"),
         Obstacle::Disagreement => format!(
             "keeps its own version of {name}, because the members differed before their upgrade; run \
              `muster plugin install FILE` with the version that you want"

@@ -7,7 +7,7 @@ use muster_cluster::{MemberLinks, MemberRoster, ServiceRecordFile};
 use muster_config::ConfigService;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::{DataState, Defect, Fitness, FitnessTracker, Observation};
-use muster_core::cluster::write_failure::{NO_LEADER, ProposeErrorKind, WriteFailure};
+use muster_core::cluster::write_failure::{ProposeErrorKind, WriteFailure};
 use muster_raft::{IdentityRejection, JoinState, NotLoaded, ProposeError, RaftRole, RaftStatus, Store};
 use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
@@ -232,7 +232,7 @@ fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option
 }
 
 fn without_leader(details: &str) -> WriteFailure {
-    WriteFailure { kind: ProposeErrorKind::NoLeader, text: format!("{NO_LEADER}{details}") }
+    WriteFailure { kind: ProposeErrorKind::NoLeader, text: format!("no leader{details}") }
 }
 
 /// Returns why this node's durable data is not up to date.

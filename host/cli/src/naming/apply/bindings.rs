@@ -27,15 +27,7 @@ fn comparison_of(request: &BindCheck, planned: PlannedChecks, time_limit: Durati
 }
 
 async fn compare(server: &NodeClient, request: &CompareCheckBinding) -> Result<BindingComparison, Failure> {
-    let plugin = &request.check.health_checker.kind;
-    match server.call_plugin(request, plugin).await {
-        // Release 0.7.0 rejects the field.
-        Err(failure) if failure.error.to_string().contains("unknown field `planned`") => {
-            let request = CompareCheckBinding { planned: PlannedChecks::default(), ..request.clone() };
-            Ok(server.call_plugin(&request, plugin).await?.data)
-        }
-        result => Ok(result?.data),
-    }
+    Ok(server.call_plugin(request, &request.check.health_checker.kind).await?.data)
 }
 
 impl BindingChange {

@@ -43,8 +43,7 @@ pub(crate) struct SituationRequest {
     before: Millis,
     /// The services in which it knows of outages.
     affected: Vec<ServiceKey>,
-    /// Whether it asks for the lapses too. Release 0.7.0 ignores this.
-    #[serde(default)]
+    /// Whether it asks for the lapses too.
     lapses: bool,
 }
 

@@ -45,6 +45,10 @@ fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterH
     verdict(problems, members)
 }
 
+fn without_leader() -> Value {
+    json!({"ok": false, "reason": "no leader", "cause": {"code": "no-leader"}})
+}
+
 fn differing(topic: Topic) -> Comparison {
     let difference = Difference { topic, member: "127.0.0.3:8848".into(), detail: "detail".into() };
     Comparison { differences: vec![difference], ..Comparison::default() }
@@ -130,7 +134,7 @@ fn a_lost_quorum_is_reported_once_and_nobody_can_be_removed() {
     let health = health(|all| {
         mark_down(&mut all[2]);
         for index in [0, 1] {
-            all[index]["status"]["writesPossible"] = failing("no leader");
+            all[index]["status"]["writesPossible"] = without_leader();
             all[index]["status"]["raft"]["leader"] = Value::Null;
         }
     });
@@ -144,7 +148,7 @@ fn a_lost_quorum_is_reported_once_and_nobody_can_be_removed() {
 fn a_follower_that_cannot_reach_the_leader_is_no_lost_quorum() {
     let health = health(|all| {
         mark_down(&mut all[0]);
-        all[1]["status"]["writesPossible"] = failing("no leader");
+        all[1]["status"]["writesPossible"] = without_leader();
         all[1]["status"]["raft"]["leader"] = Value::Null;
     });
     let text =
@@ -159,7 +163,7 @@ fn members_that_are_refused_are_not_to_be_started_or_removed() {
             mark_down(&mut all[index]);
             (all[index]["error"], all[index]["advice"]) = ("it is refused".into(), "replace its data".into());
         }
-        all[0]["status"]["writesPossible"] = failing("no leader");
+        all[0]["status"]["writesPossible"] = without_leader();
     });
     let refused = "is not connected: it is refused -> replace its data";
     assert_findings(&health, &["Recover from the loss of a quorum", refused, refused]);
@@ -167,19 +171,17 @@ fn members_that_are_refused_are_not_to_be_started_or_removed() {
 
 #[test]
 fn what_a_member_reports_is_a_problem_with_advice() {
-    let full = muster_raft::ProposeError::DiskFull { reason: "the disk of this node is full".into() };
     let no = failing("because");
     let disk = |file: Option<u64>, free: u64| json!({"fileBytes": file, "freeBytes": free});
-    let cases: [(Value, &[&str]); 12] = [
+    let cases: [(Value, &[&str]); 11] = [
         (json!({"ready": no}), &["member-not-ready: 127.0.0.3:8848 is not ready: because"]),
         (json!({"ready": no, "dataLoaded": no}), &["is not ready and refuses clients: because"]),
-        (json!({"writesPossible": failing("no leader")}), &["-> other members accept writes"]),
+        (json!({"writesPossible": without_leader()}), &["-> other members accept writes"]),
         (
             json!({"writesPossible": {"ok": false, "reason": "other words", "cause": {"code": "disk-full"}}}),
             &["other words -> free space on the disk"],
         ),
         (json!({"writesPossible": no}), &["through 127.0.0.3:8848: because -> check the logs"]),
-        (json!({"writesPossible": failing(&full.to_string())}), &["-> free space on the disk"]),
         (
             json!({"lag": "withdrawn", "dataFresh": no, "ready": no, "writesPossible": no}),
             &["is stale and has sent"],

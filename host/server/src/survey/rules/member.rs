@@ -158,11 +158,10 @@ fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<P
 /// Describes failing durable writes.
 pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &MemberCondition) -> ProblemText {
     let reason = writes.failure().unwrap_or_default();
-    let cause = writes.write_failure_cause();
-    let advice = if cause == Some(ErrorReason::DiskFull) {
+    let advice = if writes.cause == Some(ErrorReason::DiskFull) {
         "free space on the disk, or delete configurations, which works on a full disk; writes resume \
          automatically"
-    } else if cause != Some(ErrorReason::NoLeader) {
+    } else if writes.cause != Some(ErrorReason::NoLeader) {
         "check the logs of these members"
     } else if survey.quorum().available {
         "other members accept writes; check the network between this one and the leader"

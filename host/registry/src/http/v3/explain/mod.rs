@@ -46,8 +46,7 @@ pub(crate) struct ExplainInstanceQuery {
     service: ServiceKey,
     ip: String,
     port: u16,
-    /// Whether to advance its next probe. Release 0.7.0 ignores this.
-    #[serde(default)]
+    /// Whether to advance its next probe.
     refresh: bool,
 }
 
