@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["PluginVersions"];
+const NEWEST_COMMANDS: &[&str] = &[];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -218,24 +218,14 @@ mod tests {
     #[test]
     fn commands_of_the_previous_release_need_no_upgraded_cluster() {
         let delete_user = Box::new(AccessCommand::DeleteUser { name: "amy".into() });
-        for command in
-            [register(1.0), Command::AccessKeepingRoles(delete_user), Command::RecordChecks(Vec::new())]
-        {
+        let op = Box::new(muster_core::rollout::VersionOp::Remove);
+        let kind = muster_core::plugin::PluginKind::HealthCheck;
+        let remove_plugin = Command::PluginVersions { kind, name: "ping".into(), op };
+        for command in [register(1.0), Command::AccessKeepingRoles(delete_user), remove_plugin] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
-        }
-    }
-
-    #[test]
-    fn plugin_versions_need_an_upgraded_cluster() {
-        let op = Box::new(muster_core::rollout::VersionOp::Remove);
-        let kind = muster_core::plugin::PluginKind::HealthCheck;
-        let command = Command::PluginVersions { kind, name: "ping".into(), op };
-        let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
-        for command in [command, Command::Audited(Box::new(audited))] {
-            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }
 

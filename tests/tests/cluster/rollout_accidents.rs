@@ -232,11 +232,6 @@ fn a_pause_of_the_last_release_holds_all_members_after_the_upgrade() {
             site.cluster.upgrade(member);
             site.wait_whole();
             site.copy(&[member], WRONG, "wrong");
-            if step < 2 {
-                let plugin = Plugin::new('a', [site.cluster.node(member)]);
-                plugin
-                    .wait(|status| status["obstacle"].to_string().contains("once all members are upgraded"));
-            }
         }
         site.plugin().wait(|status| {
             status["rollout"]["stage"] == "paused" && status["versions"][0]["manifestSha256"] == first
@@ -258,13 +253,6 @@ fn a_rollback_of_the_last_release_outlasts_the_upgrade_and_a_new_disk() {
             site.cluster.upgrade(member);
             site.wait_whole();
         }
-        eventually(TIMEOUT, || {
-            let index =
-                std::fs::read_to_string(site.cluster.node(witness).data().join("plugins/wanted.json"));
-            ensure(index.as_ref().is_ok_and(|index| index.contains(r#""inherited": null"#)), || {
-                format!("{index:?}")
-            })
-        });
         site.plugin()
             .wait(|status| status["versions"][0]["manifestSha256"] == first && status["rollout"].is_null());
         site.crash(witness, true);
