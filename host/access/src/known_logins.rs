@@ -2,7 +2,7 @@
 //!
 //! Tokens are not stored. One record stands for all logins of a person within an hour, so a client that logs
 //! in constantly causes one write an hour. It is written in the background, because a login needs no quorum,
-//! and stored like a revocation (see `sessions`), so that members of release 0.4.0 replicate it.
+//! and stored like a revocation (see `sessions`).
 
 use crate::accounts::{login_name, logout_name};
 use crate::providers::Person;
@@ -149,8 +149,7 @@ impl AccessControl {
         let known = self.known_logins(Some(account));
         let all = self.known_logins(None);
         let live: Vec<_> = known.iter().filter(|login| !self.has_ended(login)).cloned().collect();
-        // By name too, which is all that tokens and members of release 0.4.0 know, unless someone else
-        // has it now.
+        // By name too, because a token may lack the provider's identifier, unless someone else has it now.
         let is_reused =
             |name: &String| all.iter().any(|other| other.account == *name && !known.contains(other));
         let names = known.iter().flat_map(|login| {

@@ -46,7 +46,7 @@ types! {
 
     pub struct RecentEvents {
         pub items: Vec<Event>,
-        /// Including the retained events beyond `limit`. Absent before 0.7.0.
+        /// Including the retained events beyond `limit`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub total: Option<usize>,
     }
@@ -214,7 +214,7 @@ types! {
     pub struct ServiceHistories {
         pub window: HistoryWindow,
         pub items: Vec<ServiceHistory>,
-        /// Including the services beyond `limit`. Absent before 0.7.0.
+        /// Including the services beyond `limit`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub total: Option<usize>,
     }
@@ -229,7 +229,7 @@ types! {
         pub strip: Strip,
         /// Newest first.
         pub transitions: Vec<HealthTransition>,
-        /// Including those that are not listed. Absent before 0.7.0.
+        /// Including those that are not listed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub transition_count: Option<usize>,
     }

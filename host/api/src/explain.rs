@@ -36,7 +36,6 @@ types! {
         pub healthy: bool,
         pub enabled: bool,
         pub ephemeral: bool,
-        /// Absent before 0.6.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub origin: Option<InstanceOrigin>,
         pub time: u64,
@@ -72,7 +71,6 @@ types! {
         pub published_facts: BTreeMap<String, String>,
         #[serde(default)]
         pub facts_stale: bool,
-        /// Absent in the response of release 0.3.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub overrides: Option<InstanceOverrides>,
         /// The values of its client, if there are overrides.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub const MAX_PLANNED_SCOPES: usize = 100_000;
 /// The start of the error of [`PutSeeds`] if the other members have applied it.
 ///
-/// The wording is part of the API: importers up to release 0.6.0 know no error reasons.
+/// The wording is part of the API: clients that know no error reasons match it.
 pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 
 routes! {

@@ -94,6 +94,6 @@ pub enum AccessItem {
     DeletePermission(String, String, String),
     /// Compares a role with these users, and these resources and actions. Writes nothing. The role is new if
     /// it does not exist, and conflicting if it has another permission. Otherwise it is new if nobody holds
-    /// it. The code [`OTHER_HOLDERS`] tells the link of release 0.6.0 that it has another holder.
+    /// it. The code [`OTHER_HOLDERS`] says that it has another holder.
     CompareRole(String, BTreeSet<String>, Vec<(String, String)>),
 }

@@ -139,13 +139,13 @@ types! {
         pub since: Option<u64>,
         /// Enabled and unhealthy; at most 100.
         pub instances: Vec<IncidentInstance>,
-        /// Including those that are not listed. Absent before 0.7.0.
+        /// Including those that are not listed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub instance_count: Option<usize>,
         pub subscribers: usize,
         /// Most subscribers first; at most 20.
         pub applications: Vec<IncidentApplication>,
-        /// Including those that are not listed. Absent before 0.7.0.
+        /// Including those that are not listed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub application_count: Option<usize>,
     }

@@ -52,7 +52,7 @@ types! {
     pub struct ServiceSummaries {
         /// Sorted by namespace, group and name.
         pub services: Vec<ServiceSummary>,
-        /// The checks of these services that come from no binding. Only on request, and not before 0.8.0.
+        /// The checks of these services that come from no binding. Only on request.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub checks: Option<Vec<ServiceCheck>>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -152,7 +152,6 @@ types! {
         pub metadata: Metadata,
         /// Null if it is healthy, or the responsible member did not respond.
         pub cause: Option<InstanceCause>,
-        /// Absent before 0.6.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub origin: Option<InstanceOrigin>,
     }
@@ -221,7 +220,7 @@ types! {
     pub struct CheckTest {
         /// If there are any, the check did not run.
         pub errors: Vec<CheckTestError>,
-        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        /// Likely mistakes in the settings. Absent if there are none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<String>,
         pub result: Option<CheckTestResult>,
@@ -229,11 +228,10 @@ types! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub current: Option<CheckTestResult>,
         /// With `compare`: whether the outcome or a published fact would change.
-        /// Release 0.4.0 does not compare.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub changes: Option<bool>,
         /// With `faults`: the verdict for each simulated fault.
-        /// Absent if the instance has no allowed address, and before release 0.6.0.
+        /// Absent if the instance has no allowed address.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub faults: Option<Vec<CheckFaultResult>>,
     }

@@ -162,7 +162,7 @@ pub(super) async fn initiate(
     stream.write_all(&PREAMBLE).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
     read_preamble(&mut stream).await?;
-    // Release 0.4.0 with a different secret closes the connection here without a response.
+    // A peer that cannot decrypt the hello may close the connection without a response.
     let response = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
             HandshakeError::Secret(Standing::default())

@@ -33,7 +33,7 @@ pub struct ImportResult {
     /// The validation error of a refused item.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// Whether the setting `compat.relaxed-names` would remove the refusal. Release 0.7.0 omits it.
+    /// Whether the setting `compat.relaxed-names` would remove the refusal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relaxable: bool,
 }

@@ -202,7 +202,7 @@ mod tests {
     use serde_json::{from_value, json};
 
     #[test]
-    fn single_opinion_has_the_format_of_the_previous_release() {
+    fn single_opinion_is_sent_as_its_outcome() {
         let outcome = Outcome::Failed;
         assert_eq!(json!(SecondOpinion::Single(outcome)), json!(outcome));
         for opinion in [SecondOpinion::Single(outcome), SecondOpinion::Shareable { outcome }] {

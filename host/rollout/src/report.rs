@@ -22,7 +22,7 @@ use std::sync::Arc;
 /// Request for the status of plugin versions. Supported by all releases.
 pub const PLUGIN_VERSIONS: RequestKind = RequestKind { name: "versions" };
 
-/// Request for the unused files of the plugin directory. Supported since 0.6.0.
+/// Request for the unused files of the plugin directory.
 pub const SKIPPED_FILES: RequestKind = RequestKind { name: "skipped-files" };
 
 /// Maximum number of skipped files in a report.

@@ -47,7 +47,7 @@ impl Settings {
             ("access.nacos-token-secret", &access.nacos_token_secret.is_some()),
             ("access.oidc", &oidc),
             ("access.ldap", &ldap),
-            // Release 0.5.0 has another default, and therefore another key.
+            // Members compare by key, so this irregular one must stay.
             ("[naming] reconnect-grace", &naming.reconnect_grace),
             ("naming.isolation-grace", &naming.isolation_grace),
             ("naming.source-grace", &naming.source_grace),

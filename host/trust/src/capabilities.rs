@@ -71,7 +71,7 @@ pub struct NotApproved {
 impl NotApproved {
     /// Returns whether `reason` quotes this error for the package with this `digest`.
     ///
-    /// The reason for a rollback is a text in the plugin's row, which must be the same on members of 0.7.0.
+    /// The reason for a rollback is stored as a text in the plugin's row.
     /// Only the digest is searched, so the wording may change.
     pub fn is_quoted_in(reason: &str, digest: &str) -> bool {
         reason.contains(digest)

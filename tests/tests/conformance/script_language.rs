@@ -28,7 +28,7 @@ fn await_verdict(node: &Node, instance: &str, expected: &str) {
     });
 }
 
-/// This test also passes with 0.5.0 as `MUSTER_BIN`.
+/// This test also passes with the last release as `MUSTER_BIN`.
 #[test]
 fn released_scripts_keep_their_verdicts() {
     assert_scripts(&[

@@ -31,8 +31,6 @@ types! {
     pub struct RedeemLoginCode { pub code: Verbatim, pub verifier: Verbatim }
 
     /// List who is logged in through OIDC or LDAP.
-    ///
-    /// Logins that a member of release 0.4.0 has handled are not known.
     pub struct ListLogins {
         /// Selects one person, by a name or identifier.
         pub username: Option<String>,

@@ -147,7 +147,7 @@ types! {
         pub ok: bool,
         /// Why it does not hold, in English.
         pub reason: Option<String>,
-        /// The same for programs, if it has a code. Only for `writesPossible`, since release 0.8.0.
+        /// The same for programs, if it has a code. Only for `writesPossible`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub cause: Option<ErrorReason>,
     }
@@ -196,7 +196,7 @@ types! {
         pub subscriptions: usize,
         /// The number of instances whose health check passes with a warning, for at most 1,000 services.
         pub warnings: BTreeMap<String, usize>,
-        /// The number of such services, including those that are not listed. Absent before 0.7.0.
+        /// The number of such services, including those that are not listed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub warned_services: Option<usize>,
         /// The recent delay of health checks beyond what their settings allow, for lack of capacity.
@@ -215,7 +215,7 @@ types! {
         pub metadata_limit: usize,
         /// The latest 100 of the last 15 minutes, one per service and client address.
         pub refused: Vec<RefusedRegistration>,
-        /// Likewise, the deregistrations that named the wrong kind of instance. Absent before 0.6.0.
+        /// Likewise, the deregistrations that named the wrong kind of instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub ignored_deregistrations: Option<Vec<RefusedRegistration>>,
     }

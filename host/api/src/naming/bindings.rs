@@ -24,7 +24,7 @@ types! {
         pub check: CheckDefinition,
         /// Default and maximum: 20000.
         pub time_limit_millis: Option<u64>,
-        /// Compare as if these checks were stored too. Releases before 0.8.0 reject it.
+        /// Compare as if these checks were stored too.
         #[serde(default, skip_serializing_if = "is_default")]
         pub planned: PlannedChecks,
     }
@@ -112,13 +112,13 @@ types! {
         /// Whether that check equals the compared one.
         pub stored: bool,
         /// Whether it lacks `readiness`, and replaces a binding that has it, entirely or for some instances.
-        /// Absent if not, and before release 0.8.0.
+        /// Absent if not.
         #[serde(default, skip_serializing_if = "is_default")]
         pub ends_readiness: bool,
-        /// The number of bindings that can still be added. Releases before 0.7.0 do not report it.
+        /// The number of bindings that can still be added.
         #[serde(default)]
         pub room: Option<usize>,
-        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        /// Likely mistakes in the settings. Absent if there are none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<String>,
         /// Those with instances in the scope, sorted.

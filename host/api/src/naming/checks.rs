@@ -39,7 +39,7 @@ types! {
     pub struct ValidatedCheck {
         /// Whether the checker equals the stored one.
         pub stored: bool,
-        /// Likely mistakes in the settings. Absent if there are none, and before release 0.7.0.
+        /// Likely mistakes in the settings. Absent if there are none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<String>,
     }
@@ -78,7 +78,6 @@ types! {
         pub settings: Vec<PluginSetting>,
         /// The keys of the settings that the caller may not use, because they need an administrator.
         pub forbidden: Vec<String>,
-        /// Absent before release 0.7.0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub default_timing: Option<DefaultCheckTiming>,
     }

@@ -68,10 +68,10 @@ types! {
         /// The values without overrides, if requested.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub registered: Option<InstanceValues>,
-        /// Only if requested. Release 0.3.0 does not report them.
+        /// Only if requested.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub overrides: Option<InstanceOverrides>,
-        /// Only together with `overrides`. Absent before 0.6.0.
+        /// Only together with `overrides`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub origin: Option<InstanceOrigin>,
     }

@@ -116,7 +116,6 @@ types! {
     }
 
     /// Roll back one version on all members that use it. Safe to repeat.
-    // Not a parameter of `rollback`: 0.6.0 would ignore it, and withdraw another version.
     pub struct WithdrawPluginVersion {
         #[serde(flatten)]
         pub plugin: PluginParams,

@@ -21,7 +21,7 @@ types! {
     #[derive(Default)]
     pub struct Rollout {
         /// `received`, `verified` and `compiled` name the last completed step. Only a health check with
-        /// targets has `shadow`. Only members before 0.5.0 report `canary`.
+        /// targets has `shadow`. `canary` is not used.
         #[schemars(extend("enum" = STAGES))]
         pub stage: String,
         pub since: u64,
@@ -78,7 +78,7 @@ types! {
         pub mismatches: f64,
         pub faults: f64,
         pub slowdown: u16,
-        /// Zero since 0.5.0, which has no canary stage.
+        /// Always zero, because there is no canary stage.
         pub canary_share: f64,
         pub probation_millis: u64,
     }

@@ -49,10 +49,10 @@ types! {
         pub state: Option<String>,
         pub plugins: Option<Vec<PluginVersions>>,
         pub error: Option<String>,
-        /// Null if the member did not report them; releases before 0.6.0 do not.
+        /// Null if the member did not report them.
         #[serde(default)]
         pub skipped_files: Option<Vec<SkippedPluginFile>>,
-        /// False since 0.8.0. A responding member of 0.7.0 says whether it rolls out a plugin by itself.
+        /// False for every responding member, because none rolls out a plugin by itself.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub local_rollout: Option<bool>,
     }

@@ -41,7 +41,7 @@ pub(super) fn waiting_for(rollout: &Rollout) -> String {
 
 /// Returns what a rollout is waiting for, and how many of them it has if they are counted.
 fn awaited(rollout: &Rollout) -> Option<(&str, Option<u64>)> {
-    // Nodes before 0.6.0 report no goal, and have the count in their text.
+    // Only a counted wait has a goal.
     let text = rollout.goal.as_ref().or(rollout.waits_for.as_ref())?;
     Some((text.as_str(), rollout.reached))
 }

@@ -3,12 +3,12 @@
 use crate::node_error::NodeError;
 use muster_core::persist::PREVIOUS_RELEASE;
 
-/// Returns the numbers of a release such as `0.7.0`.
+/// Returns the numbers of a release such as `0.8.0`.
 fn numbers(release: &str) -> Option<Vec<u32>> {
     release.split('.').map(|number| number.parse().ok()).collect()
 }
 
-/// Checks the `version` in a node's state, such as `muster-0.7.0`. A version of another form passes.
+/// Checks the `version` in a node's state, such as `muster-0.8.0`. A version of another form passes.
 pub(super) fn ensure_supported(version: &str) -> Result<(), NodeError> {
     let Some(release) = version.strip_prefix("muster-") else { return Ok(()) };
     match numbers(release).zip(numbers(PREVIOUS_RELEASE)) {

@@ -363,7 +363,7 @@ pub struct ConfigCounters {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "appends")]
     pub append_enabled: bool,
-    /// Whether a secret was ever stored. Only 0.4.0 reads it, and its rows must be the same.
+    /// Whether a secret was ever stored. Nothing reads it, but stored rows and backups have it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_secrets: bool,
     /// Time of the oldest record since the Unix epoch, if known.

@@ -61,7 +61,7 @@ pub struct AffectedService {
     pub group_name: String,
     /// Its name. A service that has lost all instances may no longer exist.
     pub service_name: String,
-    /// Its state. Release 0.7.0 does not report it.
+    /// Its state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<ServiceState>,
     /// Whether it has no enabled instance with a positive weight.

@@ -59,7 +59,7 @@ pub struct Recollection {
     is_partial: bool,
     outages: Vec<Outage>,
     flapping: Vec<(ServiceKey, InstanceAddress, Concern)>,
-    /// Only on request. Release 0.7.0 has none.
+    /// Only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lapses: Option<SharedLapses>,
 }

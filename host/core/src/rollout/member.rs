@@ -123,7 +123,7 @@ pub enum MemberStep {
 pub enum RowProposal {
     /// A step of a rollout, or a change of the quarantine.
     Rollout(PluginOp),
-    /// An operation that brings a version into the row, or removes all.
+    /// A change of the versions that the row names.
     Version(VersionOp),
 }
 

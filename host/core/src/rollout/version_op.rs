@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// Number of versions that a row remembers. Each signature of a version counts.
 pub const MAX_KNOWN_VERSIONS: usize = 32;
 
-/// An operation that 0.7.0 cannot apply.
+/// An operation that brings a version into the row, or removes all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VersionOp {
@@ -75,7 +75,7 @@ pub struct PausedVersion {
 /// Returns the row after applying `op`, or `None` if it is unchanged.
 pub fn apply_version_op(row: Option<&DesiredPlugin>, op: &VersionOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
-    // The operations of 0.7.0 name versions without remembering them.
+    // A `PluginOp` names versions without remembering them.
     new.remember_named();
     match op {
         VersionOp::Install { version, approved, replaces } => {

@@ -145,7 +145,7 @@ pub(crate) enum RemoteError {
     #[error("it lacks the earlier chunks of the snapshot")]
     #[serde(rename = "APIError")]
     Chunk(ChunkError),
-    /// 0.4.0 sends the cause in openraft's own layout.
+    /// Any JSON, because the cause is only shown.
     #[error("its store has stopped or failed: {0}")]
     Fatal(serde_json::Value),
 }

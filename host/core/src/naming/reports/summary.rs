@@ -9,7 +9,7 @@ use crate::{facts, roles};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The [`ServiceState`] in the four values that clients of release 0.7.0 accept.
+/// The [`ServiceState`] in the four values of the field `status`, which released clients rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ServiceStatus {
@@ -27,7 +27,7 @@ pub enum ServiceStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthSummary {
-    /// The state. Release 0.7.0 reports only `status`.
+    /// The state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<ServiceState>,
     /// The state in fewer values.

@@ -88,7 +88,7 @@ pub(crate) async fn last_seen(call: &Call<'_>) -> Result<(ClientId, Millis), Api
 pub(crate) struct ConnectionDetails {
     pub(crate) version: ArcStr,
     pub(crate) app: ArcStr,
-    /// The client's address, which behind a proxy is not the one in its id. Members of 0.4.0 omit it.
+    /// The client's address, which behind a proxy is not the one in its id.
     #[serde(default)]
     pub(crate) ip: Option<ArcStr>,
 }

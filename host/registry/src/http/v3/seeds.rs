@@ -53,7 +53,6 @@ fn skip(service: &ServiceKey, address: Option<&str>, code: &str, error: &dyn Err
 pub(crate) struct SeedRequest {
     services: Vec<(ServiceKey, Vec<Instance>)>,
     lifetime: SeedLifetime,
-    /// Not sent by release 0.5.0.
     #[serde(default)]
     source: Option<String>,
 }

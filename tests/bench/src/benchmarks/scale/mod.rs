@@ -107,7 +107,7 @@ async fn restart(
     )?;
     for (member, name) in [(restarted, "the restarted member"), (running, "a member that kept running")] {
         context.report.add(&format!("peak memory of {name}"), mib(member.process.peak_memory()?), "MiB")?;
-        // Releases before 0.5.0 do not measure it.
+        // The benchmark may run an old release, which does not measure it.
         if let Ok(seconds) = Metrics::scrape(member).await?.get("muster_naming_longest_step_seconds") {
             context.report.add(&format!("longest step of {name}"), seconds * 1e3, "ms")?;
         }
