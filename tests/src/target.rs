@@ -2,7 +2,7 @@
 
 use crate::ports::stop_listening;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -83,8 +83,9 @@ pub struct RecordedRequest {
 /// An HTTP server whose status and body can be changed at any time.
 #[derive(Debug)]
 pub struct HttpTarget {
-    /// Its port on 127.0.0.1.
+    /// Its port, by default on 127.0.0.1.
     pub port: u16,
+    ip: IpAddr,
     status: Arc<AtomicU16>,
     script: Arc<Mutex<Vec<u16>>>,
     requests: Arc<Mutex<Vec<RecordedRequest>>>,
@@ -96,8 +97,17 @@ pub struct HttpTarget {
 impl HttpTarget {
     /// Serves on a free port.
     pub fn open(status: u16) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        Self::listen("127.0.0.1:0".parse().expect("an address"), status)
+    }
+
+    /// Serves on this address.
+    ///
+    /// # Panics
+    /// If it is in use.
+    pub fn listen(addr: SocketAddr, status: u16) -> Self {
+        let listener = TcpListener::bind(addr).expect("the port is free");
         let target = Self {
+            ip: addr.ip(),
             port: listener.local_addr().expect("bound").port(),
             status: Arc::new(AtomicU16::new(status)),
             script: Arc::default(),
@@ -171,7 +181,7 @@ impl HttpTarget {
 impl Drop for HttpTarget {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::SeqCst);
-        let _ = TcpStream::connect(("127.0.0.1", self.port));
+        let _ = TcpStream::connect((self.ip, self.port));
     }
 }
 
