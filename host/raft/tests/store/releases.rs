@@ -86,6 +86,7 @@ async fn files_of_every_release_keep_their_rows() {
         "d1fc8dab",
         "b27c630f",
         "d3d17eee",
+        "3e425ce8",
     ] {
         assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }
