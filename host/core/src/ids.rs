@@ -1,15 +1,15 @@
 //! Typed identifiers, parsed once at the edge.
 
+use crate::hash::{KeyedState, MapWithHasher, SetWithHasher};
 use arcstr::ArcStr;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::collections::{HashMap, HashSet};
 use std::fmt;
-use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
 use std::str::FromStr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 /// The namespace used when a request names none. Source: Nacos `Constants.DEFAULT_NAMESPACE_ID`.
 pub const PUBLIC: &str = "public";
@@ -47,16 +47,13 @@ struct ServiceKeyParts<'a> {
     name: Cow<'a, str>,
 }
 
-/// Randomly seeded against hash flooding, because clients choose the names.
-static HASH_STATE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
 impl From<ServiceKeyParts<'_>> for ServiceKey {
     fn from(ServiceKeyParts { namespace, group, name }: ServiceKeyParts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
         let group = namespace.len() as u32;
         let name = (text.len() - name.len()) as u32;
         // A single write, because each one has a fixed cost.
-        let mut hasher = HASH_STATE.build_hasher();
+        let mut hasher = KeyedState.build_hasher();
         hasher.write(text.as_bytes());
         Self(Arc::new(ServiceKeyInner { hash: hasher.finish() ^ u64::from(group), text, group, name }))
     }
@@ -72,7 +69,7 @@ impl Hasher for PassThroughHasher {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        self.0 = HASH_STATE.hash_one((self.0, bytes));
+        self.0 = KeyedState.hash_one((self.0, bytes));
     }
 
     fn write_u64(&mut self, hash: u64) {
@@ -81,9 +78,9 @@ impl Hasher for PassThroughHasher {
 }
 
 /// A map by service that hashes no text.
-pub type ServiceMap<T> = HashMap<ServiceKey, T, BuildHasherDefault<PassThroughHasher>>;
+pub type ServiceMap<T> = MapWithHasher<ServiceKey, T, BuildHasherDefault<PassThroughHasher>>;
 /// A set of services that hashes no text.
-pub type ServiceKeySet = HashSet<ServiceKey, BuildHasherDefault<PassThroughHasher>>;
+pub type ServiceKeySet = SetWithHasher<ServiceKey, BuildHasherDefault<PassThroughHasher>>;
 
 impl Ord for ServiceKey {
     fn cmp(&self, other: &Self) -> Ordering {

@@ -17,6 +17,7 @@ pub mod damping;
 pub mod events;
 pub mod facts;
 pub mod fuzzy;
+pub mod hash;
 pub mod health;
 pub mod host_rule;
 pub mod ids;

@@ -8,8 +8,9 @@
 
 use super::message::MAX_RECORDS;
 use super::record::PublicationKey;
+use crate::hash::HashSet;
 use crate::time::Millis;
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Delay before an unacknowledged sync is retried. Source: Nacos
 /// `nacos.core.protocol.distro.data.sync.retryDelayMs`.

@@ -2,9 +2,9 @@
 
 use super::event::Event;
 use super::kind::EventKind;
+use crate::hash::HashMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 /// Fields that identify the resource of an event.
@@ -100,7 +100,7 @@ pub fn coalesce(events: &[&Event], limit: usize) -> Vec<MergedEvent> {
 }
 
 fn merge(events: &[&Event], level: Level, limit: usize) -> Option<Vec<MergedEvent>> {
-    let mut groups: HashMap<(EventKind, [&str; 3]), (usize, MergedEvent)> = HashMap::new();
+    let mut groups: HashMap<(EventKind, [&str; 3]), (usize, MergedEvent)> = HashMap::default();
     for (position, event) in events.iter().enumerate() {
         let resource = event.resource();
         let scope = match level {

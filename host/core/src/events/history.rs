@@ -10,11 +10,12 @@ use super::losses::Losses;
 use super::outage::{InstanceAddress, Outage};
 use super::reasons::Reason;
 use super::track::{Counts, HealthState, Track};
+use crate::hash::KeyedState;
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 /// Maximum number of transitions per service, so that one flapping service cannot evict all others.
@@ -103,8 +104,8 @@ struct MemberHistory {
 /// The health that this node observed in the last 24 hours. Times count from the Unix epoch.
 #[derive(Debug, Default)]
 pub struct HealthHistory {
-    /// Randomly keyed, so that a client cannot choose a name that collides with another.
-    hasher: RandomState,
+    /// Keyed, so that a client cannot choose a name that collides with another.
+    hasher: KeyedState,
     recorded_since: Option<Millis>,
     instances: Tracks,
     services: Tracks,

@@ -2,12 +2,12 @@
 //! health log entry that is committed with the transition.
 
 use crate::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, ResourceChange, instance_resource};
+use crate::hash::HashMap;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 
 /// Time after which a reason is dropped if its transition was not observed.
 const MAX_AGE: Millis = Millis::from_secs(30);

@@ -2,12 +2,13 @@
 
 use crate::access::{ResourceKind, ResourceRef};
 use crate::check_binding::BindingScope;
+use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 const LOOK_BACK: Millis = Millis::from_secs(600);
@@ -103,7 +104,7 @@ impl ChangeHistory {
         let recent = self.changes.iter().filter(|change| (start..=end).contains(&change.at));
         let mut found: Vec<_> = recent.filter(|change| is_related(change)).collect();
         found.sort_by_key(|change| Reverse(change.at));
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::default();
         found.retain(|&change| {
             // One drain changes all services of its host.
             let object = (&change.namespace_id, &change.group_name, &change.name);

@@ -5,10 +5,11 @@
 use super::incident::{CommonTraits, MAX_LISTED};
 use super::situation::ServiceSituation;
 use crate::events::Outage;
+use crate::hash::{HashMap, HashSet};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Metadata;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A trait that working instances have too stands out only if chance explains it less often than this.
 const MAX_CHANCE: f64 = 0.001;
@@ -161,7 +162,7 @@ impl<'a> Baseline<'a> {
     /// Returns the traits that stand out, with their numbers of outages, most first. They are compared within
     /// the affected services: otherwise, any trait of those services would stand out.
     fn notable_traits(&self, outages: &[&'a Outage]) -> Vec<(Trait<'a>, usize)> {
-        let mut candidates = HashMap::<Trait<'a>, (Vec<&Outage>, usize)>::new();
+        let mut candidates = HashMap::<Trait<'a>, (Vec<&Outage>, usize)>::default();
         for outage in outages {
             traits_of(outage).for_each(|one| candidates.entry(one).or_default().0.push(outage));
         }

@@ -6,12 +6,13 @@ use crate::concern::Concern;
 use crate::events::{
     HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason, ServiceStates, SharedLapses,
 };
+use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::naming::{ServiceSnapshot, ServiceState, SubscribedApplications};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 

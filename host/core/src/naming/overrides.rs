@@ -1,10 +1,11 @@
 //! Operators' overrides: the part of an overlay that health checks did not write.
 
 use super::{Effect, Naming};
+use crate::hash::HashMap;
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay, VERDICT_KEYS};
 use crate::persist::Command;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An instance as its client registered it, and the values that operators set instead.

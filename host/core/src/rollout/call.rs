@@ -1,12 +1,10 @@
 //! The calls of a plugin, reduced to what a rollout compares.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::Hash;
 
-/// Returns a hash for comparisons within this process.
+/// Returns a hash for comparisons. It has no key, because recorded calls keep it across a restart.
 pub fn fingerprint(value: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
+    crate::hash::without_key(value)
 }
 
 /// The part of a call's result that has an effect.

@@ -337,6 +337,7 @@ pub(super) async fn start_naming(
     clock: &Clock,
     inputs: NamingInputs,
 ) -> Result<(), OpenError> {
+    assert!(muster_core::hash::has_key(), "call `hash::set_key` before anything is hashed");
     let NamingInputs { rows, inbox, executors, member } = inputs;
     let options = NamingOptions {
         probe_limits: settings.probe_limits(),

@@ -1,12 +1,12 @@
 //! Remembers which services lack a working instance, also after the registry has removed them.
 
 use crate::check_state::STARTUP_PERIOD;
+use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::naming::{HealthCounts, Lapse, OUTAGE_MEMORY, ServiceSnapshot, ServiceState};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::HashMap;
 
 /// Time after which an empty service is forgotten.
 const EMPTY_LIFETIME: Millis = Millis::from_secs(24 * 3_600);

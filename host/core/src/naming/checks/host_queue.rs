@@ -3,9 +3,10 @@
 //! A host at its limit is not visited until one of its probes ends, however long its queue. The others are
 //! served round-robin.
 
+use crate::hash::HashMap;
 use crate::naming::TargetId;
 use arcstr::ArcStr;
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub(super) struct HostQueues {
@@ -26,7 +27,7 @@ struct HostQueue {
 
 impl HostQueues {
     pub(super) fn new(max_per_host: usize) -> Self {
-        Self { max_per_host, hosts: HashMap::new(), ready: VecDeque::new(), waiting: 0 }
+        Self { max_per_host, hosts: HashMap::default(), ready: VecDeque::new(), waiting: 0 }
     }
 
     /// Returns the number of queued probes, including those of removed targets.

@@ -1,6 +1,7 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
 use crate::cluster::PublicationKey;
+use crate::hash::HashSet;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::naming::distro::WriteOrigin;
@@ -8,7 +9,7 @@ use crate::naming::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
 use crate::naming::{Effect, MAX_STEP_ITEMS, Naming, Timer};
 use crate::persist::{Command, RowKey};
 use crate::time::Millis;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 /// Idle time after which a client without publications is removed. Source: Nacos
 /// `EphemeralIpPortClientManager` (the delete timeout).

@@ -1,5 +1,6 @@
 //! Registration and deregistration of instances, and the connections of their clients.
 
+use crate::hash::HashSet;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance, KEY_ID_GENERATOR};
 use crate::naming::checks::Subject;
@@ -10,7 +11,7 @@ use crate::naming::registry::quota::QuotaResource;
 use crate::naming::{Effect, Naming, QuotaExceeded};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Why a registration was rejected.

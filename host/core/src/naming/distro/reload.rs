@@ -12,11 +12,12 @@ use super::load::{LOAD_TIMEOUT, READ_AHEAD};
 use super::scan::ScanJob;
 use crate::cluster::message::LoadPage;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
+use crate::hash::HashSet;
 use crate::ids::ClientId;
 use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::time::Millis;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that a member needs to reconnect and fetch the tombstones before they expire.
 const RETURN_MARGIN: Millis = Millis::from_secs(60);
@@ -182,7 +183,7 @@ impl Naming {
         let round = Round { repeat_at: Some(start + self.options.restart_hold), ..Round::default() };
         absence.reload = Some(Reload {
             settled_at: absence.settled_at,
-            confirmed: HashSet::new(),
+            confirmed: HashSet::default(),
             former_leads: absence.reload.take().map_or(leads, |unfinished| unfinished.former_leads),
             in_step: BTreeSet::new(),
             due: Some(start),

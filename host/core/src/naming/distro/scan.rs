@@ -5,11 +5,12 @@
 
 use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
+use crate::hash::HashSet;
 use crate::ids::ClientId;
 use crate::naming::ring::Ring;
 use crate::naming::{JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
 /// Maximum number of entries that one step looks at. Skipping one is far cheaper than handling it.

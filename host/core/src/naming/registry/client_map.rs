@@ -1,12 +1,12 @@
 //! Compact map for the publications of a service.
 
+use crate::hash::{HashMap, MapWithHasher};
 use crate::ids::ClientId;
-use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 
 /// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice.
 /// The margin keeps one that changes little from being resized over and over.
-pub(in crate::naming) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
+pub(in crate::naming) fn shrink<K: Eq + Hash, V>(map: &mut MapWithHasher<K, V, impl BuildHasher>) {
     map.shrink_to(map.len() + map.len() / 8);
 }
 
@@ -41,7 +41,7 @@ impl<T> ClientMap<T> {
     pub(in crate::naming) fn add(&mut self, client: ClientId, value: T) {
         *self = match std::mem::take(self) {
             Self::None => Self::One(client, value),
-            Self::One(other, first) => Self::Many([(other, first), (client, value)].into()),
+            Self::One(other, first) => Self::Many(HashMap::from_iter([(other, first), (client, value)])),
             Self::Many(mut many) => {
                 many.insert(client, value);
                 Self::Many(many)
@@ -93,7 +93,7 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_hash_map(ports in proptest::collection::vec(0..4u16, 0..20)) {
-            let (mut clients, mut model) = (ClientMap::default(), HashMap::new());
+            let (mut clients, mut model) = (ClientMap::default(), HashMap::default());
             for port in ports {
                 let client = ClientId::address("127.0.0.1", port, true);
                 prop_assert_eq!(clients.get(&client), model.get(&client));

@@ -56,13 +56,13 @@ impl ServiceSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hash::HashSet;
     use proptest::prelude::*;
-    use std::collections::HashSet;
 
     proptest! {
         #[test]
         fn behaves_like_a_hash_set(steps in proptest::collection::vec((any::<bool>(), 0..4u8), 0..20)) {
-            let (mut services, mut set) = (ServiceSet::default(), HashSet::new());
+            let (mut services, mut set) = (ServiceSet::default(), HashSet::default());
             for (insert, name) in steps {
                 let key = ServiceKey::new("", "", &name.to_string());
                 if insert {

@@ -1,12 +1,12 @@
 //! The instances that are registered here, as another registry should list them.
 //! Seeds and last-known instances are not among them.
 
+use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::naming::Naming;
 use crate::naming::registry::ServiceEntry;
 use crate::time::Millis;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The registrations of a service.
@@ -49,7 +49,7 @@ impl Naming {
             revisions.is_none_or(|(revision, after)| revision > after) || self.dirty.contains(*key)
         };
         let view = |(key, entry): (&ServiceKey, &ServiceEntry)| {
-            let mut seen = HashSet::new();
+            let mut seen = HashSet::default();
             let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
             let served = |instance: &Instance| entry.snapshot.as_ref()?.substitute(instance).cloned();

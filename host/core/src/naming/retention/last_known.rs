@@ -15,12 +15,13 @@
 
 use super::seeds::{Listing, OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
+use crate::hash::HashSet;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::naming::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -553,7 +554,7 @@ impl Naming {
     /// that they were not heard from.
     pub(in crate::naming) fn discard_last_known(&mut self, now: Millis) {
         if !self.awaits_providers(now) {
-            self.registry.last_known.removed = HashSet::new();
+            self.registry.last_known.removed = HashSet::default();
         }
         let last_known = &mut self.registry.last_known;
         let ends = last_known.ends(self.hold_end);

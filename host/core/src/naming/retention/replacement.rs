@@ -9,11 +9,12 @@
 //! it. If that was wrong, the member that holds the connection overrides the removal.
 
 use crate::cluster::{PublicationKey, Version};
+use crate::hash::{HashMap, HashSet};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Instance, InstanceSortKey};
 use crate::naming::Naming;
 use crate::time::Millis;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// After an outage, the Java SDK may connect, register, and then abandon that connection for another. A
@@ -120,7 +121,7 @@ impl Naming {
     /// this node publish.
     fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
         let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
-        let mut live = HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new();
+        let mut live = HashMap::<InstanceSortKey<'_>, HashSet<&str>>::default();
         let mut publications = Vec::new();
         for (client, publication) in entry.contested_publications() {
             let key = PublicationKey::new(client, service);
@@ -207,7 +208,7 @@ impl Naming {
         }
         let mut suspects = std::mem::take(&mut self.retention.replacements.suspects);
         let mut budget = self.cleanup_budget();
-        let mut replaced = HashMap::new();
+        let mut replaced = HashMap::default();
         suspects.retain(|key, suspect| {
             let is_settling =
                 suspect.reason == Suspicion::Replaced && now.since(suspect.since) < SETTLING_TIME;

@@ -9,12 +9,13 @@
 //! leftover, and a provider whose connection ends becomes a seed until the source has had time to list it.
 
 use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
+use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
