@@ -40,7 +40,7 @@ def drill_table() -> None:
 
 def simulation_seeds() -> Totals:
     command = ["cargo", "test", "--locked", "--package=muster-core", "--test=cluster"]
-    return programs.run_logged(command, ROOT, {"SEEDS": "200"}, "seeds", expected=None)
+    return programs.run_logged(command, ROOT, {"SEEDS": "300"}, "seeds", expected=None)
 
 
 def build_benchmarks() -> None:

@@ -1,54 +1,44 @@
 //! Deterministic simulation of a cluster with a virtual clock and network.
 //!
 //! It injects loss, delay, duplication, reordering, partitions, broken links, crashes, shutdowns, restarts,
-//! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. A failing seed is
-//! printed; add it to [`REGRESSION_SEEDS`]. `pair` has scripted scenarios for two nodes, and `trio` for
-//! failovers and broken links. Both run on the network of `scripted`.
+//! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. `SEEDS=7..8 TRACE=1`
+//! replays a seed and prints its effects. Any change of the simulation gives a seed other faults, so keep a bug
+//! as a scripted scenario. `pair` has those for two nodes, and `trio` for failovers
+//! and broken links. Both run on the network of `scripted`.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
+mod injections;
 mod pair;
+mod replay;
 mod scripted;
 mod trio;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::{Absence, Accident, FaultPlan, InjectedBug, Invariant, World};
+use world::{Absence, Accident, FaultPlan, Invariant, World};
 
-/// Returns the seeds to run. The variable `SEEDS` sets their number.
+/// Returns the seeds of each scenario. The variable `SEEDS` sets their number, or a range.
 #[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("SEEDS").map_or(40, |text| text.parse().expect("SEEDS is a number"))
+    let text = std::env::var("SEEDS").unwrap_or_else(|_| "30".into());
+    let (first, end) = text.split_once("..").unwrap_or(("0", &text));
+    let [first, end] = [first, end].map(|number| number.parse().expect("SEEDS is like 200 or 7..9"));
+    first..end
 }
 
-/// Seeds that failed once, by plan. They always run.
-const REGRESSION_SEEDS: [(&str, u64); 9] = [
-    ("absent", 62),
-    ("skewed", 3),
-    ("skewed", 1_026),
-    ("blackouts", 63),
-    ("crashing", 630),
-    ("broken_link", 23),
-    ("deploying", 67),
-    ("deploying", 157),
-    ("deploying_with_restarts", 25),
-];
-
-/// Runs every seed and reports the one that failed.
 fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
     for_each_seed(name, |seed| World::new(seed, plan(seed)).run());
 }
 
+/// Runs every seed, and reports those that failed.
 fn for_each_seed(name: &str, run: impl Fn(u64)) {
-    let regressions =
-        REGRESSION_SEEDS.iter().filter(|(plan_name, _)| *plan_name == name).map(|(_, seed)| *seed);
-    for seed in regressions.chain(seeds()) {
-        let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
-        assert!(
-            outcome.is_ok(),
-            "seed {seed} of {name} failed; see above. Add to REGRESSION_SEEDS: (\"{name}\", {seed})"
-        );
-    }
+    let failed: Vec<_> =
+        seeds().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();
+    assert!(
+        failed.is_empty(),
+        "these seeds of {name} failed, in the order of the messages above: {failed:?}"
+    );
 }
 
 const CALM: FaultPlan = FaultPlan {
@@ -206,65 +196,11 @@ fn members_that_were_away_for_long_revive_nothing() {
 }
 
 #[test]
-#[should_panic(expected = "AbsenceRevivesNothing is broken")]
-fn a_member_that_misses_its_absence_is_detected() {
-    for seed in 0..20 {
-        let plan = FaultPlan { injected_bug: Some(InjectedBug::MissesItsAbsence), ..absent(seed) };
-        World::new(seed, plan).run_absence(Absence::FrozenBesideOlderRelease);
+fn every_exemption_is_a_limit_in_the_reference() {
+    for exemption in Invariant::ALL.iter().flat_map(|invariant| invariant.exemptions()) {
+        let (page, words) = exemption.limit();
+        let path = format!("{}/../docs/reference/{page}", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(path).unwrap().replace('\n', " ");
+        assert!(text.contains(words), "{page} no longer states the limit of {exemption:?}: {words}");
     }
-}
-
-fn assert_detects(invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan) {
-    let messages = (0..20).filter_map(|seed| {
-        let plan = FaultPlan { injected_bug: Some(fault), ..plan(seed) };
-        let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
-        panic.downcast_ref::<String>().cloned()
-    });
-    let expected = format!("{invariant:?} is broken");
-    let mut seen = Vec::new();
-    let is_found = messages.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&expected));
-    assert!(is_found, "{fault:?} does not break {invariant:?}: {seen:?}");
-}
-
-/// Violates each invariant on purpose, to show that it is really checked.
-#[test]
-fn every_invariant_detects_its_injected_fault() {
-    use InjectedBug as S;
-    use Invariant as P;
-    assert_detects(P::NoAcknowledgedWriteLost, S::DropsAWrite, calm);
-    assert_detects(P::Convergence, S::StopsReplicating, calm);
-    assert_detects(P::OneOwner, S::IgnoresMembers, lossy);
-    assert_detects(P::RevisionsIncrease, S::PublishesTwice, calm);
-    assert_detects(P::NoEmptyPush, S::DropsLastKnown, blackouts);
-    assert_detects(P::NoEmptyPush, S::SettlesAtOnce, blackouts);
-    assert_detects(P::ResponsibilityComplete, S::CountsUnknownMember, lossy);
-    assert_detects(P::HeartbeatsPreventExpiry, S::IgnoresMembers, calm);
-    assert_detects(P::HealthMatchesTarget, S::DropsHealthTransitions, calm);
-    assert_detects(P::PluginFaultsKeepHealth, S::CountsPluginFaults, calm);
-    assert_detects(P::OneFailingProberIsOverruled, S::IgnoresOpinions, blind);
-    assert_detects(P::BeatingInstanceStaysHealthy, S::DropsInquiries, broken_link);
-    assert_detects(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
-    assert_detects(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
-    assert_detects(P::SubscriberHoldsCurrentList, S::DropsRetries, calm);
-    assert_detects(P::Termination, S::BusyLoops, calm);
-}
-
-#[test]
-fn every_invariant_of_deployments_detects_its_injected_fault() {
-    use InjectedBug as S;
-    use Invariant as P;
-    let kills = |_| FaultPlan { deployments: Some(Accident::Kills), ..CALM };
-    let wrong_check = |_| FaultPlan { deployments: Some(Accident::WrongCheck), ..CALM };
-    let outages = |_| FaultPlan { deployments: Some(Accident::Outages), ..CALM };
-    assert_detects(P::NewcomerIsHeldBack, S::IgnoresReadiness, kills);
-    assert_detects(P::ReadinessEmptiesNoList, S::HidesEveryNewcomer, outages);
-    assert_detects(P::RestartHoldsNothingBack, S::ForgetsTheListedInstance, deploying_with_restarts);
-    assert_detects(P::WrongCheckHidesNothing, S::SparesNothing, wrong_check);
-    assert_detects(P::MembersAgreeOnStates, S::DropsRetention, kills);
-    assert_detects(P::PassBelongsToItsRegistration, S::ReusesVerdicts, kills);
-    assert_detects(P::ProbeRevivesNoRetainedInstance, S::MissesLostConnections, kills);
-    assert_detects(P::DrainLeavesAWorkingInstance, S::CountsPendingReplacements, kills);
-    assert_detects(P::RecoveryNeedsAPass, S::RecoversByHealth, outages);
-    assert_detects(P::SubscriberHoldsCurrentList, S::HidesTheFilter, outages);
-    assert_detects(P::SteadyInstanceCausesNoWrites, S::WritesEveryHeartbeat, kills);
 }

@@ -193,6 +193,28 @@ fn late_message_does_not_restore_a_removed_instance() {
 }
 
 #[test]
+fn sync_that_is_repeated_after_an_unnoticed_suspension_revives_nothing() {
+    let mut pair = Pair::new();
+    pair.advance(10, |_, _| false);
+    pair.register(0, pair.port_owned_by(1));
+    pair.deliver(|_, message| matches!(message, DistroMessage::Ack { .. }));
+    // Only the second node's clocks go on, until it has forgotten the instance and its removal.
+    for _ in 0..30 * 60 {
+        pair.skew[1] = pair.skew[1] + Millis::from_secs(1);
+        pair.step(1, Naming::tick);
+        pair.wire.clear();
+    }
+    pair.now = pair.now + Millis::from_secs(3);
+    pair.step(0, Naming::tick);
+    pair.settle();
+    for _ in 0..120 {
+        assert_eq!(pair.listed(1), []);
+        pair.advance(1, |_, _| false);
+    }
+    pair.assert_both(&[]);
+}
+
+#[test]
 fn heartbeats_are_forwarded_to_the_owner() {
     let mut pair = Pair::new();
     let port = pair.port_owned_by(0);

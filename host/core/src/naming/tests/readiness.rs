@@ -4,6 +4,7 @@ use super::bindings::{check, connection, namespace};
 use super::*;
 use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
 use crate::check_state::CheckState::{self, Failing, Passing, Pending};
+use crate::check_state::{CheckUpdate, Finding};
 use crate::events::{EventKind, HealthHistory, ServiceTracker, ServiceUpdate};
 
 const CLIENT: InstanceQuery<'static> =
@@ -217,6 +218,41 @@ fn failing_newcomer_stays_held_back_through_changed_checks_and_lost_connections(
         node.step(|naming, now| naming.retain_connection(now, &connection(port)));
     }
     assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+}
+
+#[test]
+fn failure_that_a_lagging_member_found_under_a_replaced_check_lists_no_newcomer() {
+    let mut node = node(readiness("HTTP"));
+    node.bind(namespace(), Some(readiness("TCP")));
+    node.publish(3, vec![at(3)]);
+    let revision = node.instance(3).check.revision().unwrap().into();
+    node.bind(namespace(), Some(readiness("HTTP")));
+    node.run_failing(&[3]);
+    assert_eq!(node.ports(&CLIENT), [1, 2]);
+    let update = CheckUpdate {
+        service: web(),
+        client: connection(3),
+        position: 0,
+        metadata_id: node.instance(3).metadata_id(),
+        registration: node.instance(3).check.registration,
+        finding: Finding::NotReady { revision },
+    };
+    node.step(|naming, now| naming.apply_update(now, &update));
+    assert_eq!(node.ports(&CLIENT), [1, 2]);
+}
+
+#[test]
+fn provider_whose_saved_instance_was_failing_returns_as_no_newcomer() {
+    let mut first = node(readiness("HTTP"));
+    first.run_failing(&[1]);
+    assert_eq!(first.state(1), Failing);
+    let saved = [1, 2].map(|port| first.instance(port).clone()).to_vec();
+
+    let mut restarted = TestNode::new(NamingOptions::default());
+    restarted.bind(namespace(), Some(readiness("HTTP")));
+    restarted.step(|naming, now| naming.restore_last_known(now, [(web(), saved)]));
+    restarted.publish(11, vec![at(1)]);
+    assert!(!restarted.instance(1).check.is_newcomer());
 }
 
 #[test]

@@ -1,13 +1,15 @@
 //! Members that return after the others have forgotten what was removed meanwhile.
 
 use super::invariants::{Invariant, assert_invariant};
-use super::{Event, InjectedBug, Packet, SimNode, World, service};
+use super::{ACTIVE_PERIOD, Event, InjectedBug, Packet, SimNode, World, service};
 use muster_core::cluster::DistroMessage;
 use muster_core::cluster::fitness::Fitness;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{ClientId, Instance, ServiceKey};
 
 const MINUTE: u64 = 60_000;
+/// The time for which a node serves its old lists after its return: a restart hold, and the last load.
+const RELOADED_WITHIN: u64 = MINUTE + 10_000;
 /// The host of the instances that end during the absence.
 const DOOMED_IP: &str = "10.0.7.1";
 /// Number of messages that wait in the socket buffers of frozen nodes.
@@ -32,9 +34,21 @@ pub(super) struct AbsenceState {
     kind: Option<Absence>,
     /// The nodes below this index are away.
     away: usize,
-    has_returned: bool,
+    returned_at: Option<u64>,
     frozen: Vec<SimNode>,
     buffered: Vec<Event>,
+}
+
+impl AbsenceState {
+    pub(super) fn has_frozen_nodes(&self) -> bool {
+        !self.frozen.is_empty()
+    }
+
+    /// Returns whether a node may still be reloading.
+    pub(super) fn has_just_returned(&self, node: usize, now: u64) -> bool {
+        let was_away = node < self.away && self.kind != Some(Absence::ClockStep);
+        was_away && self.returned_at.is_some_and(|at| now < at + RELOADED_WITHIN)
+    }
 }
 
 fn connection(name: &str, node: usize) -> ClientId {
@@ -76,13 +90,15 @@ impl World {
         self.end_doomed_connections();
         (0..nodes).for_each(|node| self.set_quorum(node, true));
         self.heal();
-        self.absence.has_returned = true;
+        self.absence.returned_at = Some(self.now);
         let delay = self.up_to(20_000);
         self.run_for(delay);
         if kind == Absence::Suspended {
             self.advance_dates(length);
+            // The step looks like another absence, so the reload begins again.
+            self.absence.returned_at = Some(self.now);
         }
-        self.run_for(2 * MINUTE);
+        self.run_to(self.now.max(ACTIVE_PERIOD) + 2 * MINUTE);
         self.assert_converged();
         self.absence = AbsenceState::default();
         for node in 0..nodes {
@@ -149,6 +165,7 @@ impl World {
         }
         self.add_doomed(self.plan.nodes - 1, 50);
         self.run_apart(length);
+        self.record_faults();
         for (index, node) in std::mem::take(&mut self.absence.frozen).into_iter().enumerate() {
             self.nodes[index] = Some(SimNode { paused: length, ..node });
         }
@@ -186,7 +203,7 @@ impl World {
 
     /// Asserts that a list which `node` is about to publish has neither regained nor lost instances.
     pub(super) fn assert_return_is_harmless(&self, node: usize, list: &ServiceSnapshot) {
-        let AbsenceState { kind, away, has_returned: true, .. } = self.absence else { return };
+        let AbsenceState { kind, away, returned_at: Some(_), .. } = self.absence else { return };
         let Some(sim_node) = &self.nodes[node] else { return };
         let Some(previous) = sim_node.published.get(&list.key) else { return };
         let detail = || format!("{kind:?} of {away}: node {node}, {} at {}", list.key, self.now);

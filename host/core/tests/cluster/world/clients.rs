@@ -1,7 +1,8 @@
 //! Simulated clients: HTTP clients that send heartbeats to any node, and gRPC clients connected to one.
 
-use super::invariants::{Invariant, assert_invariant};
-use super::{Event, GrpcClient, HttpClient, InjectedBug, World, service};
+use super::exemptions::Exemption;
+use super::invariants::Invariant;
+use super::{Event, GrpcClient, HttpClient, InjectedBug, PROPAGATION_DELAY, World, service};
 use muster_core::naming::{Heartbeat, Subscription};
 use muster_core::{ClientId, Instance};
 
@@ -19,7 +20,7 @@ impl World {
 
     pub(super) fn http(&mut self, client: usize) {
         let next = 1_500 + self.up_to(9_000);
-        if self.is_fault_period() {
+        if self.is_active_period() {
             self.schedule(next, Event::Http(client));
         } else {
             return;
@@ -56,6 +57,7 @@ impl World {
         result.unwrap().unwrap();
         self.http[client].services.insert(index);
         self.http[client].since = self.now;
+        self.http[client].registered.insert(index, self.now);
     }
 
     pub(super) fn beat(&mut self, client: usize) {
@@ -68,22 +70,24 @@ impl World {
             let reply =
                 self.step(node, |naming, now| naming.beat(now, &service(index), beat)).unwrap().unwrap();
             if !reply.known {
-                self.assert_expiry_is_allowed(client);
+                self.assert_expiry_is_allowed(client, index);
                 self.register(node, client, index);
             }
         }
     }
 
-    /// On a healthy network, an instance with heartbeats is never unknown, unless its registration is still
-    /// in flight, its node crashed just after accepting it, or all nodes crashed.
-    fn assert_expiry_is_allowed(&self, client: usize) {
-        let since = self.http[client].since;
-        let crashed = self.crashes.iter().any(|at| (since..since + 200).contains(at));
-        let is_recent = self.now < since + 200;
-        let has_faults = self.is_network_faulty() || self.plan.blackouts;
-        assert_invariant(Invariant::HeartbeatsPreventExpiry, has_faults || crashed || is_recent, || {
-            format!("client {client} at {}", self.now)
-        });
+    /// An instance with heartbeats is never unknown, once its registration has had time to spread.
+    fn assert_expiry_is_allowed(&self, client: usize, index: usize) {
+        let since = self.http[client].registered[&index];
+        let spread_at = since + PROPAGATION_DELAY;
+        // The client registers again now, which ends the exemption.
+        let is_lost = self.crashes.iter().any(|at| *at >= since && (*at < spread_at || self.plan.blackouts));
+        self.assert_unless_exempt(
+            Invariant::HeartbeatsPreventExpiry,
+            self.now < spread_at,
+            &[(Exemption::WriteLostInACrash, is_lost)],
+            || format!("client {client} at {}", self.now),
+        );
     }
 
     /// Reconnects and registers again if disconnected; otherwise changes a registration.
@@ -124,7 +128,7 @@ impl World {
                     self.register_connected(client, index);
                 }
             }
-        } else if self.is_fault_period() {
+        } else if self.is_active_period() {
             let index = 1 + self.up_to(2) as usize;
             if self.grpc[client].services.contains(&index) {
                 self.deregister_connected(client, index);
@@ -133,7 +137,7 @@ impl World {
                 self.register_connected(client, index);
             }
         }
-        if self.is_fault_period() {
+        if self.is_active_period() {
             self.schedule(wait, Event::Connection(client));
         }
     }
@@ -154,9 +158,7 @@ impl World {
     fn register_connected(&mut self, client: usize, index: usize) {
         self.grpc[client].written.insert(index, self.now);
         let GrpcClient { id, node, port, incarnation, .. } = &self.grpc[client];
-        if (self.has_bug(InjectedBug::DropsAWrite) && client == 1)
-            || (self.has_bug(InjectedBug::DropsAnUpdate) && *incarnation > 1)
-        {
+        if self.has_bug(InjectedBug::DropsAnUpdate) && *incarnation > 1 {
             return;
         }
         let instance = Instance { weight: *incarnation as f64, ..Instance::new("10.0.1.1", *port) };

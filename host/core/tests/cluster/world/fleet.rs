@@ -49,8 +49,10 @@ pub(super) struct Process {
     pub(super) lost: Option<u64>,
     /// Whether all nodes knew of its failure at that time.
     pub(super) was_failing: bool,
-    /// The number of bindings that its nodes had applied, unless it has replaced another process's instance.
+    /// The number of changes of the binding at its start, unless a node that lagged has registered or probed it.
     pub(super) newcomer_under: Option<usize>,
+    /// When it replaced the instance of another process.
+    pub(super) replaced_another: Option<u64>,
     /// Whether all nodes have shown it as passing.
     pub(super) is_in_service: bool,
     /// Its client, and the node and the incarnation that it has registered with.
@@ -62,12 +64,15 @@ pub(super) struct Fleet {
     pub(super) processes: Vec<Process>,
     /// The index of each change of the binding in the log. Every second one is wrong.
     pub(super) bindings: Vec<usize>,
+    pub(super) binding_changed_at: u64,
     /// The start of the last probe that passed, by port.
     last_pass: BTreeMap<u16, u64>,
     /// The time since which the nodes have differed, by port.
     pub(super) disputes: BTreeMap<u16, u64>,
     /// When all members last had the same state for the service.
     pub(super) states_agreed_at: u64,
+    /// The list of [`InjectedBug::KeepsAnOldState`].
+    pub(super) old_list: Option<Arc<ServiceSnapshot>>,
 }
 
 impl Fleet {
@@ -118,9 +123,9 @@ impl World {
             }
         }
         let Some(node) = self.node_on_any_side() else { return };
-        if self.is_fault_period() && self.up_to(3) == 0 {
+        if self.is_active_period() && self.up_to(3) == 0 {
             self.operate(node);
-        } else if !self.is_fault_period() && self.fleet.has_wrong_check() {
+        } else if !self.is_active_period() && self.fleet.has_wrong_check() {
             self.change_binding(node);
         }
     }
@@ -180,7 +185,11 @@ impl World {
         let scope = Box::new(BindingScope::of_namespace(shop().namespace()));
         let index =
             self.commit(node, &Command::BindCheck { scope, check: Some(Box::new(check)), evict: None });
-        self.fleet.bindings.extend(index);
+        if let Some(index) = index {
+            self.trace(format_args!("node {node} binds {kind}"));
+            self.fleet.bindings.push(index);
+            self.fleet.binding_changed_at = self.now;
+        }
     }
 
     /// Starts a process at a new address, or at that of the last one that has deregistered.
@@ -250,8 +259,10 @@ impl World {
         let bindings = self.bindings_at(node);
         let incarnation = self.incarnation(node);
         let process = &mut self.fleet.processes[index];
-        process.newcomer_under.take_if(|known| replaces_another || *known != bindings);
+        process.newcomer_under.take_if(|known| *known != bindings);
+        process.replaced_another = process.replaced_another.max(replaces_another.then_some(self.now));
         process.session = Some((client.clone(), node, incarnation));
+        self.trace(format_args!("node {node} registers process {index} at port {port}"));
         let forgets = self.has_bug(InjectedBug::ForgetsTheListedInstance);
         self.step(node, |naming, now| {
             if forgets {
@@ -295,6 +306,7 @@ impl World {
 
     /// Ends a process, and returns its session.
     fn end_process(&mut self, index: usize) -> Option<(ClientId, usize)> {
+        self.trace(format_args!("process {index} ends"));
         self.break_process(index);
         self.fleet.processes[index].has_stopped = true;
         self.session_of(index)

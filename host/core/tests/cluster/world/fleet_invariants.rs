@@ -1,8 +1,9 @@
 //! Compares what the nodes say about the [fleet](super::fleet) with the truth about its processes.
 
+use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::{FLEET_IP, shop};
 use super::invariants::{Invariant, assert_invariant};
-use super::{EPOCH, HEALED_AT, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
+use super::{EPOCH, FAULT_PERIOD, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
 use muster_core::check_state::CheckState::{Failing, Passing};
 use muster_core::cluster::DistroMessage;
 use muster_core::events::{Event, EventKind, ServiceUpdate};
@@ -74,35 +75,35 @@ impl World {
         let called = self.called(list);
         for instance in &list.instances {
             let process = self.fleet.process(instance);
-            let check = |invariant, holds| {
-                assert_invariant(invariant, holds, || {
-                    format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now)
-                });
-            };
+            let detail =
+                || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now);
+            let check = |invariant, holds| assert_invariant(invariant, holds, detail);
             if is_passing(instance) && !process.has_stopped {
                 check(Invariant::PassBelongsToItsRegistration, self.fleet.has_passed(process));
             }
-            if process.lost.is_some() && !process.was_failing {
+            if process.was_failing {
+                check(Invariant::ProbeRevivesNoRetainedInstance, !instance.healthy);
+            } else if process.lost.is_some() {
                 check(Invariant::ProbeRevivesNoRetainedInstance, !is_passing(instance));
             }
-            // Otherwise a node may have yet to learn of a retention, or may have expired a live client.
-            if !self.is_network_faulty() {
-                check(Invariant::ProbeRevivesNoRetainedInstance, !(process.was_failing && instance.healthy));
-                if process.is_in_service && process.works.contains(&self.now) && instance.enabled {
-                    check(Invariant::RestartHoldsNothingBack, !list.is_held_back(instance));
-                    // A blind member carries a failure over to the right check, until it is outvoted.
-                    let may_be_hidden = self.plan.blind && self.fleet.bindings.len() > 1;
-                    check(
-                        Invariant::WrongCheckHidesNothing,
-                        may_be_hidden || called.contains(&instance.port),
-                    );
-                }
+            if process.is_in_service && process.works.contains(&self.now) && instance.enabled {
+                check(Invariant::RestartHoldsNothingBack, !list.is_held_back(instance));
+                let cases = [(Exemption::BlindMember, self.may_carry_failure_over())];
+                let is_called = called.contains(&instance.port);
+                self.assert_unless_exempt(Invariant::WrongCheckHidesNothing, is_called, &cases, detail);
             }
             // An HTTP client may be unhealthy because its heartbeats are missing.
             if instance.enabled && (instance.healthy || process.uses_grpc) {
                 check(Invariant::ReadinessEmptiesNoList, !called.is_empty());
             }
         }
+    }
+
+    /// Returns whether the check has changed so recently that a blind member may not have been outvoted yet.
+    fn may_carry_failure_over(&self) -> bool {
+        let changed_at = self.fleet.binding_changed_at;
+        let was_blind = self.plan.blind && changed_at < FAULT_PERIOD;
+        was_blind && self.fleet.bindings.len() > 1 && self.now < changed_at + RECOVERS_WITHIN
     }
 
     /// Passes a list to the observer of a node. With its first one, it takes the lapses of the others.
@@ -124,7 +125,8 @@ impl World {
     /// Returns the state of the service with subscribers and without, after comparing it with the list.
     fn service_states(&self, node: usize, list: &ServiceSnapshot) -> [ServiceState; 2] {
         let states = self.nodes[node].as_ref().unwrap().events.1.states(Millis(EPOCH + self.now), true);
-        let states = [true, false].map(|is_subscribed| states.of(list, is_subscribed));
+        let judged = self.fleet.old_list.as_deref().unwrap_or(list);
+        let states = [true, false].map(|is_subscribed| states.of(judged, is_subscribed));
         let has_only_failures =
             list.instances.iter().filter(|one| one.enabled).all(|one| {
                 one.health().is_failure() || one.health() == Health::Starting { has_failed: true }
@@ -157,14 +159,15 @@ impl World {
     /// Checks the rules that involve origins or several nodes, between the steps of the nodes.
     pub(super) fn inspect_fleet(&mut self) {
         (0..self.plan.nodes).for_each(|node| self.assert_newcomers_held_back(node));
-        if !self.is_network_faulty() || self.now > HEALED_AT {
-            self.assert_members_agree();
-        }
+        self.assert_members_agree();
         for index in self.fleet.running() {
             let process = &self.fleet.processes[index];
             let is_warm = self.now > process.works.start.saturating_add(VERDICT_IN_FLIGHT);
             if is_warm && !process.is_in_service && self.all_show(index, Passing) {
                 self.fleet.processes[index].is_in_service = true;
+                if self.has_bug(InjectedBug::KeepsAnOldState) {
+                    self.fleet.old_list = self.fleet_list(0).cloned();
+                }
             }
         }
     }
@@ -178,28 +181,42 @@ impl World {
         let called = self.called(list);
         for instance in list.instances.iter().filter(|one| called.contains(&one.port)) {
             let process = self.fleet.process(instance);
-            let is_newcomer = process.newcomer_under == Some(self.bindings_at(node));
+            if self.fleet.has_passed(process) {
+                continue;
+            }
+            let is_undetected = |since: u64| self.now < since.max(self.last_fault()) + DETECTED_WITHIN;
+            let bindings = Some(self.bindings_at(node));
             // Distro may bring a failed probe of a changed binding before Raft brings that binding.
-            let is_ahead = || newcomer_revision(instance) > Some(self.bindings_at(node));
-            assert_invariant(
+            let has_other_check =
+                process.newcomer_under != bindings || newcomer_revision(instance) > bindings;
+            self.assert_unless_exempt(
                 Invariant::NewcomerIsHeldBack,
-                !is_newcomer || self.fleet.has_passed(process) || is_ahead(),
+                false,
+                &[
+                    (Exemption::ReusedAddress, process.replaced_another.is_some_and(is_undetected)),
+                    (
+                        Exemption::ChangedBinding,
+                        has_other_check && is_undetected(self.fleet.binding_changed_at),
+                    ),
+                ],
                 || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now),
             );
         }
     }
 
-    /// Asserts that no difference about an instance or the service lasts. Saved lists are a node's own, and may differ.
+    /// Asserts that no difference about an instance or the service lasts.
     fn assert_members_agree(&mut self) {
         let mut views = BTreeMap::<u16, Vec<_>>::new();
         let mut states = Vec::new();
+        let compared = self.without_saved_lists(Invariant::MembersAgreeOnStates, 0..self.plan.nodes);
         for node in 0..self.plan.nodes {
             let Some(list) = &self.fleet_list(node).cloned() else { continue };
             self.observe_list(node, list);
-            if self.nodes[node].as_ref().unwrap().naming.counters().last_known > 0 {
+            let state = self.service_states(node, list);
+            if !compared.contains(&node) {
                 continue;
             }
-            states.push(self.service_states(node, list));
+            states.push(state);
             let origins = self.origins_at(node);
             let called = self.called(list);
             for one in &list.instances {
@@ -210,17 +227,23 @@ impl World {
         if states.iter().all(|one| *one == states[0]) {
             self.fleet.states_agreed_at = self.now;
         }
-        let agreed_at = self.fleet.states_agreed_at.max(if self.is_network_faulty() { HEALED_AT } else { 0 });
-        assert_invariant(Invariant::MembersAgreeOnStates, self.now < agreed_at + AGREED_WITHIN, || {
-            format!("the service since {agreed_at}: {states:?}")
-        });
+        let agreed_at = self.fleet.states_agreed_at;
+        self.assert_unless_exempt(
+            Invariant::MembersAgreeOnStates,
+            self.now < agreed_at + AGREED_WITHIN,
+            &[],
+            || format!("the service since {agreed_at}: {states:?}"),
+        );
         views.retain(|_, all| all.len() < states.len() || all.iter().any(|view| *view != all[0]));
         self.fleet.disputes.retain(|port, _| views.contains_key(port));
         for (port, all) in views {
             let since = *self.fleet.disputes.entry(port).or_insert(self.now);
-            assert_invariant(Invariant::MembersAgreeOnStates, self.now < since + AGREED_WITHIN, || {
-                format!("port {port} since {since}: {all:?}")
-            });
+            self.assert_unless_exempt(
+                Invariant::MembersAgreeOnStates,
+                self.now < since + AGREED_WITHIN,
+                &[],
+                || format!("port {port} since {since}: {all:?}"),
+            );
         }
     }
 
@@ -229,13 +252,16 @@ impl World {
         let is_left = list.instances.iter().map(|one| self.fleet.process(one)).any(|process| {
             let is_disconnected = process.has_stopped && process.uses_grpc;
             let delay = if is_disconnected { PROPAGATION_DELAY } else { DETECTED_WITHIN };
-            let may_work = self.is_network_faulty() || self.now < process.works.end.saturating_add(delay);
+            let may_work = self.now < process.works.end.saturating_add(delay);
             let is_draining = process.drained.is_some() && !process.has_stopped;
             may_work && !is_draining && self.fleet.has_passed(process)
         });
-        assert_invariant(Invariant::DrainLeavesAWorkingInstance, is_left || !is_passing(drained), || {
-            format!("{} was drained at {} from {:?}", drained.port, self.now, list.instances)
-        });
+        self.assert_unless_exempt(
+            Invariant::DrainLeavesAWorkingInstance,
+            is_left || !is_passing(drained),
+            &[],
+            || format!("{} was drained at {} from {:?}", drained.port, self.now, list.instances),
+        );
     }
 
     /// Asserts that no process stays pending, and that each has the state that it deserves.

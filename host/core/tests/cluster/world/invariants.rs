@@ -1,9 +1,10 @@
 //! The invariants of the simulation, and where each is specified.
 
+use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::{FLEET_IP, shop};
 use super::{InjectedBug, PROPAGATION_DELAY, PROVIDER_IP, World, db, service};
 use muster_core::cluster::owner;
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{CLIENT_EXPIRY, Effect, ServiceSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum wait for a target's next probe: the longest interval (5 s) and twice its jitter.
@@ -14,8 +15,21 @@ const RETAINED_REMOVED_WITHIN: u64 = 4_000 + PROPAGATION_DELAY;
 /// previous one.
 const LAST_INQUIRY: u64 = 1_500 + PROPAGATION_DELAY;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Invariant {
+/// Declares the enum together with the list of its variants, so that no test misses one.
+macro_rules! invariants {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Invariant {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Invariant {
+            pub(crate) const ALL: &[Self] = &[$(Self::$name,)*];
+        }
+    };
+}
+
+invariants! {
     NoAcknowledgedWriteLost,
     Convergence,
     OneOwner,
@@ -46,6 +60,27 @@ pub(crate) enum Invariant {
 }
 
 impl Invariant {
+    /// Returns the only cases in which it need not hold. [`Exemption`] has the reason and the end of each.
+    pub(crate) const fn exemptions(self) -> &'static [Exemption] {
+        use Exemption::*;
+        match self {
+            Self::Convergence => &[SavedLists],
+            Self::NoEmptyPush => &[LostMessages],
+            Self::HeartbeatsPreventExpiry => &[LostMessages, BrokenLink, WriteLostInACrash],
+            Self::BeatingInstanceStaysHealthy => &[LostMessages],
+            Self::NewestRegistrationIsListed => &[LostMessages, BrokenLink],
+            Self::DeregistrationTakesEffect => {
+                &[LostMessages, BrokenLink, WriteLostInACrash, SavedLists, LongAbsence]
+            }
+            Self::NewcomerIsHeldBack => &[ReusedAddress, ChangedBinding],
+            Self::WrongCheckHidesNothing => &[LostMessages, BrokenLink, BlindMember],
+            Self::MembersAgreeOnStates => &[LostMessages, BrokenLink, SavedLists],
+            Self::DrainLeavesAWorkingInstance => &[LostMessages, BrokenLink],
+            Self::SubscriberHoldsCurrentList => &[RestartHold, SlowerClock],
+            _ => &[],
+        }
+    }
+
     const fn source(self) -> &'static str {
         match self {
             Self::NoAcknowledgedWriteLost => "concepts.md: durable writes; N334, N345",
@@ -96,24 +131,36 @@ impl World {
         lists.filter(|(_, hosts): &(String, Vec<(String, bool)>)| !hosts.is_empty()).collect()
     }
 
-    /// Asserts that all nodes list the same instances and hold the same number of publications.
-    pub(super) fn assert_converged(&mut self) {
+    /// Returns a difference between the lists or the numbers of publications of these nodes.
+    fn difference(&self, nodes: &[usize]) -> Option<String> {
+        let live = |node: usize| self.nodes[node].as_ref()?.naming.distro_counters().map(|found| found.live);
+        let mut states = nodes.iter().map(|node| (node, (live(*node), self.listed(*node))));
+        let first = states.next()?;
+        let other = states.find(|other| other.1 != first.1)?;
+        Some(format!("at {}: {first:?}, but {other:?}", self.now))
+    }
+
+    /// Like [`Self::difference`], after a write that is in flight has had time to arrive.
+    fn lasting_difference(&mut self, nodes: &[usize]) -> Option<String> {
         let until = self.now + PROPAGATION_DELAY;
-        while self.now < until && (1..self.plan.nodes).any(|node| self.listed(node) != self.listed(0)) {
+        while self.now < until && self.difference(nodes).is_some() {
             self.run_to(self.now + 5);
         }
-        let first = self.listed(0);
-        for node in 1..self.plan.nodes {
-            let other_list = self.listed(node);
-            assert_invariant(Invariant::Convergence, other_list == first, || {
-                format!("at {} node 0 lists {first:?}, node {node} {other_list:?}", self.now)
-            });
-        }
-        let live = |node: usize| self.nodes[node].as_ref()?.naming.distro_counters().map(|found| found.live);
-        let counts: BTreeSet<Option<usize>> = (0..self.plan.nodes).map(live).collect();
-        assert_invariant(Invariant::Convergence, counts.len() == 1, || {
-            format!("publications at {}: {counts:?}", self.now)
-        });
+        self.difference(nodes)
+    }
+
+    /// Asserts that all nodes list the same instances and hold the same number of publications.
+    pub(super) fn assert_converged(&mut self) {
+        let difference = self.lasting_difference(&Vec::from_iter(0..self.plan.nodes));
+        assert_invariant(Invariant::Convergence, difference.is_none(), || difference.unwrap());
+    }
+
+    /// Like [`Self::assert_converged`], while nodes may still be down or in their restart hold.
+    pub(super) fn assert_serving_nodes_converged(&mut self) {
+        let is_ready = |node: &usize| self.nodes[*node].as_ref().is_some_and(|node| node.ready);
+        let nodes = self.without_saved_lists(Invariant::Convergence, (0..self.plan.nodes).filter(is_ready));
+        let difference = self.lasting_difference(&nodes);
+        assert_invariant(Invariant::Convergence, difference.is_none(), || difference.unwrap());
     }
 
     /// Asserts that the first node lists exactly what the clients registered.
@@ -182,34 +229,41 @@ impl World {
     /// Asserts that every ready node lists the service that always has a provider.
     pub(super) fn assert_stable_service_listed(&self) {
         let first = &self.http[0];
-        if self.is_network_faulty()
-            || !first.services.contains(&0)
-            || self.now < first.since + PROPAGATION_DELAY
-        {
+        if !first.services.contains(&0) || self.now < first.since + PROPAGATION_DELAY {
             return;
         }
         for (index, node) in self.nodes.iter().enumerate() {
             let Some(node) = node.as_ref().filter(|node| node.ready) else { continue };
             let listed = node.published.get(&self.stable).is_some_and(|list| !list.instances.is_empty());
-            assert_invariant(Invariant::NoEmptyPush, listed, || {
+            self.assert_unless_exempt(Invariant::NoEmptyPush, listed, &[], || {
                 format!("node {index} lists nothing at {}", self.now)
             });
         }
     }
 
-    /// Asserts that an instance with acknowledged heartbeats is healthy, while all nodes are at least
-    /// indirectly connected.
+    /// Asserts that a node neither shows nor pushes that service as empty.
+    pub(super) fn assert_stable_service_kept(&self, node: usize, effect: &Effect) {
+        let list = match effect {
+            Effect::Publish(list) if self.nodes[node].as_ref().is_some_and(|node| node.ready) => list,
+            Effect::Push { snapshot, .. } => snapshot,
+            _ => return,
+        };
+        let is_emptied = list.key == self.stable && list.instances.is_empty();
+        self.assert_unless_exempt(Invariant::NoEmptyPush, !is_emptied, &[], || {
+            format!("node {node} at {}: {effect:?}", self.now)
+        });
+    }
+
+    /// Asserts that an instance with acknowledged heartbeats is healthy.
     pub(super) fn assert_beating_instances_healthy(&self, node: usize, list: &ServiceSnapshot) {
-        if self.plan.partitions || self.plan.loss > 0 || self.plan.crashes || self.plan.blackouts {
-            return;
-        }
         for client in self.http.iter().filter(|client| self.now > client.since + LAST_INQUIRY) {
             let (ip, port) = client.id.ip_and_port();
             let beats = client.services.iter().any(|index| service(*index) == list.key);
             let listed = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats);
-            assert_invariant(
+            self.assert_unless_exempt(
                 Invariant::BeatingInstanceStaysHealthy,
                 listed.is_none_or(|instance| instance.healthy),
+                &[],
                 || format!("node {node} lists {} of {} as unhealthy at {}", client.id, list.key, self.now),
             );
         }
@@ -218,13 +272,8 @@ impl World {
     /// Asserts that every ready node lists each client's latest registration, and nothing that it
     /// deregistered.
     pub(super) fn assert_connections_listed(&self) {
-        if !self.plan.failovers {
-            return;
-        }
         let serving = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)));
         for (index, node) in serving.filter(|(_, node)| node.ready) {
-            // After a restart in a cluster that is younger than the restart hold, a node also lists what it had before.
-            let has_last_known = node.naming.counters().last_known > 0;
             for client in self.grpc.iter().filter(|client| client.node != usize::MAX) {
                 for (number, at) in &client.written {
                     let list = node.published.get(&service(*number));
@@ -239,14 +288,16 @@ impl World {
                     };
                     if client.services.contains(number) {
                         let holds = self.now < at + PROPAGATION_DELAY || weight == Some(client.incarnation);
-                        assert_invariant(Invariant::NewestRegistrationIsListed, holds, detail);
+                        self.assert_unless_exempt(Invariant::NewestRegistrationIsListed, holds, &[], detail);
                     } else {
-                        // A node that crashes takes its inquiries with it; the instance then expires.
-                        let until = at + RETAINED_REMOVED_WITHIN;
-                        let is_interrupted = self.crashes.iter().any(|crash| (*at..until).contains(crash));
-                        assert_invariant(
+                        self.assert_unless_exempt(
                             Invariant::DeregistrationTakesEffect,
-                            self.now < until || is_interrupted || has_last_known || weight.is_none(),
+                            self.now < at + RETAINED_REMOVED_WITHIN || weight.is_none(),
+                            &[
+                                (Exemption::WriteLostInACrash, self.may_have_lost_removal(*at)),
+                                (Exemption::SavedLists, self.has_saved_lists(index)),
+                                (Exemption::LongAbsence, self.absence.has_just_returned(index, self.now)),
+                            ],
                             detail,
                         );
                     }
@@ -255,8 +306,11 @@ impl World {
         }
     }
 
-    pub(super) fn is_network_faulty(&self) -> bool {
-        self.plan.partitions || self.plan.loss > 0 || self.plan.broken_links
+    /// Returns whether a node crashed before a deregistration had spread, and the instance has yet to expire.
+    fn may_have_lost_removal(&self, written: u64) -> bool {
+        let spread_at = written.max(self.last_lost_message().unwrap_or_default()) + RETAINED_REMOVED_WITHIN;
+        let mut crashes = self.crashes.iter().filter(|at| (written..spread_at).contains(at));
+        crashes.any(|at| self.now < at + CLIENT_EXPIRY.0 + RECOVERS_WITHIN)
     }
 
     pub(super) fn has_bug(&self, bug: InjectedBug) -> bool {

@@ -2,6 +2,7 @@
 
 mod absence;
 mod clients;
+mod exemptions;
 mod fleet;
 mod fleet_invariants;
 mod invariants;
@@ -30,10 +31,10 @@ const PROVIDER_IP: &str = "10.0.2.1";
 const EPOCH: u64 = 1_700_000_000_000;
 /// The time for which faults are injected.
 const FAULT_PERIOD: u64 = 120_000;
-/// End of the time for reports, retries and anti-entropy after the faults.
-const HEALED_AT: u64 = FAULT_PERIOD + 45_000;
-/// Replaces [`HEALED_AT`] when a node may have started without a complete member to load from, and so lists
-/// last-known instances for a restart hold.
+/// The time for which clients and deployments change things. It outlasts the faults and the recovery from them, so
+/// that every rule is also tested on a cluster that has had them.
+const ACTIVE_PERIOD: u64 = FAULT_PERIOD + 90_000;
+/// By now all nodes run, and none lists last-known instances.
 const HOLD_ENDED_AT: u64 = FAULT_PERIOD + 110_000;
 /// By now the connections of crashed nodes have expired too.
 const SETTLED_AT: u64 = HOLD_ENDED_AT + 200_000;
@@ -71,9 +72,9 @@ pub(crate) struct FaultPlan {
 /// Deliberate bugs, which show that each invariant is really checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InjectedBug {
-    /// A registration is acknowledged but not applied.
+    /// A persistent registration is acknowledged but not stored.
     DropsAWrite,
-    /// The first node sends no data after the fault period.
+    /// The first node sends no data after the active period.
     StopsReplicating,
     /// The first node sees no other members.
     IgnoresMembers,
@@ -125,6 +126,8 @@ pub(crate) enum InjectedBug {
     DropsRetries,
     /// The naming state does not learn that a service has a push filter.
     HidesTheFilter,
+    /// The state of a service is that of an earlier list.
+    KeepsAnOldState,
 }
 
 enum Packet {
@@ -201,6 +204,8 @@ struct HttpClient {
     services: BTreeSet<usize>,
     /// Time of its last registration.
     since: u64,
+    /// The same in each service.
+    registered: BTreeMap<usize, u64>,
 }
 
 struct GrpcClient {
@@ -216,6 +221,8 @@ struct GrpcClient {
 
 pub(crate) struct World {
     plan: FaultPlan,
+    /// Whether every effect is printed, as the variable `TRACE` demands.
+    is_traced: bool,
     random: u64,
     now: u64,
     nodes: Vec<Option<SimNode>>,
@@ -225,6 +232,7 @@ pub(crate) struct World {
     side: Vec<usize>,
     /// Two nodes that cannot reach each other.
     broken_link: Option<[usize; 2]>,
+    fault_times: exemptions::FaultTimes,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
@@ -261,12 +269,14 @@ impl World {
     pub(crate) fn new(seed: u64, plan: FaultPlan) -> Self {
         let mut world = Self {
             plan,
+            is_traced: std::env::var_os("TRACE").is_some(),
             random: (seed + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1,
             now: 0,
             nodes: Vec::new(),
             last_known: vec![Vec::new(); plan.nodes],
             side: vec![0; plan.nodes],
             broken_link: None,
+            fault_times: exemptions::FaultTimes::default(),
             queue: BinaryHeap::new(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -288,7 +298,14 @@ impl World {
         (0..plan.nodes).for_each(|node| world.start(node));
         for index in 0..6 {
             let id = ClientId::address(&format!("10.0.0.{index}"), 80, true);
-            world.http.push(HttpClient { id, side: 0, alive: true, services: BTreeSet::new(), since: 0 });
+            world.http.push(HttpClient {
+                id,
+                side: 0,
+                alive: true,
+                services: BTreeSet::new(),
+                since: 0,
+                registered: BTreeMap::new(),
+            });
             let at = world.up_to(3_000);
             world.schedule(at, Event::Http(index));
             let beat = world.up_to(5_000);
@@ -322,8 +339,10 @@ impl World {
         self.add_subscribers();
         self.run_to(FAULT_PERIOD);
         self.heal();
-        let has_last_known = self.plan.blackouts || self.plan.crashes;
-        self.run_to(if has_last_known { HOLD_ENDED_AT } else { HEALED_AT });
+        let healed_at = self.last_network_fault().unwrap_or_default().max(FAULT_PERIOD);
+        self.run_to(healed_at + exemptions::RECOVERS_WITHIN);
+        self.assert_serving_nodes_converged();
+        self.run_to(HOLD_ENDED_AT);
         self.assert_converged();
         self.run_to(SETTLED_AT);
         self.assert_converged();
@@ -351,6 +370,10 @@ impl World {
 
     fn is_fault_period(&self) -> bool {
         self.now < FAULT_PERIOD
+    }
+
+    fn is_active_period(&self) -> bool {
+        self.now < ACTIVE_PERIOD
     }
 
     fn run_to(&mut self, end: u64) {

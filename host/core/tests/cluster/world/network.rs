@@ -18,6 +18,7 @@ impl World {
             return;
         }
         if self.is_fault_period() && self.up_to(99) < self.plan.loss {
+            self.fault_times.lost_message = self.fault_times.lost_message.max(Some(self.now));
             return;
         }
         let is_duplicated = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 10;
@@ -31,7 +32,9 @@ impl World {
 
     fn delay(&mut self) -> u64 {
         let late = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 3;
-        1 + if late { self.up_to(20_000) } else { self.up_to(30) }
+        let delay = 1 + if late { self.up_to(20_000) } else { self.up_to(30) };
+        self.fault_times.lost_message = self.fault_times.lost_message.max(late.then_some(self.now + delay));
+        delay
     }
 
     pub(super) fn report(&mut self, node: usize, to: usize) {
@@ -76,6 +79,7 @@ impl World {
         if !self.is_fault_period() {
             return;
         }
+        self.record_faults();
         if self.plan.partitions {
             let heal = self.up_to(2) == 0;
             for node in 0..self.plan.nodes {
@@ -104,6 +108,7 @@ impl World {
         if self.plan.blackouts && all_serve && self.http[0].services.contains(&0) {
             (0..self.plan.nodes).for_each(|node| self.crash(node, 2_000));
         }
+        self.trace(format_args!("sides {:?}, broken link {:?}", self.side, self.broken_link));
         self.toggle_targets();
         self.catch_up();
         let next = 5_000 + self.up_to(20_000);
@@ -111,6 +116,7 @@ impl World {
     }
 
     pub(super) fn heal(&mut self) {
+        self.record_faults();
         self.side.fill(0);
         self.broken_link = None;
         self.http.iter_mut().for_each(|client| client.side = 0);
@@ -120,7 +126,7 @@ impl World {
     fn is_suppressed(&self, from: usize, packet: &Packet) -> bool {
         let Packet::Message(message) = packet else { return false };
         let withholds_data =
-            self.has_bug(InjectedBug::StopsReplicating) && from == 0 && !self.is_fault_period();
+            self.has_bug(InjectedBug::StopsReplicating) && from == 0 && !self.is_active_period();
         match message {
             DistroMessage::Sync { .. } | DistroMessage::Versions { .. } | DistroMessage::Page { .. } => {
                 withholds_data

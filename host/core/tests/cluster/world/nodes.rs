@@ -65,6 +65,7 @@ impl World {
         if previous.ready {
             self.last_known[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
         }
+        self.trace(format_args!("node {node} crashes"));
         self.crashes.push(self.now);
         let downtime = 500 + self.up_to(max_downtime);
         self.schedule(downtime, Event::Restart(node));
@@ -95,7 +96,18 @@ impl World {
         Some(result)
     }
 
+    pub(super) fn trace(&self, line: std::fmt::Arguments<'_>) {
+        if self.is_traced {
+            #[expect(clippy::print_stdout, reason = "the output of a test")]
+            {
+                println!("at {}: {line}", self.now);
+            }
+        }
+    }
+
     fn execute(&mut self, node: usize, effect: Effect) {
+        self.trace(format_args!("node {node}: {effect:?}"));
+        self.assert_stable_service_kept(node, &effect);
         if self.plan.deployments.is_some() {
             self.inspect_effect(node, &effect);
         }
@@ -109,7 +121,6 @@ impl World {
             self.step(node, |naming, now| naming.restore_last_known(now, last_known));
             self.step(node, Naming::finish_restore);
         }
-        let calm = !self.plan.partitions && self.plan.loss == 0;
         let (now, twice) = (self.now, self.has_bug(InjectedBug::PublishesTwice));
         let Some(sim_node) = &mut self.nodes[node] else { return };
         match effect {
@@ -120,10 +131,6 @@ impl World {
                         format!("{} {} came after {}", snapshot.key, snapshot.revision, previous.revision)
                     });
                 }
-                let gap = snapshot.key == self.stable && snapshot.instances.is_empty();
-                assert_invariant(Invariant::NoEmptyPush, !(gap && calm && sim_node.ready), || {
-                    format!("shown at {now}")
-                });
                 sim_node.published.insert(snapshot.key.clone(), snapshot.clone());
                 self.assert_steady_targets_healthy(&snapshot.instances);
                 self.assert_beating_instances_healthy(node, &snapshot);
@@ -139,17 +146,15 @@ impl World {
             }
             Effect::Loaded => {
                 sim_node.ready = true;
+                self.fault_times.start = now;
                 let skew = sim_node.skew;
                 sim_node.members.start_reports(Millis(EPOCH + now + skew));
                 for to in (0..self.plan.nodes).filter(|to| *to != node) {
                     self.report(node, to);
                 }
             }
-            Effect::Push { snapshot, .. } => {
-                let empty = snapshot.instances.is_empty() && snapshot.key == self.stable;
-                assert_invariant(Invariant::NoEmptyPush, !(empty && calm), || format!("pushed at {now}"));
-            }
-            Effect::Probe(_)
+            Effect::Push { .. }
+            | Effect::Probe(_)
             | Effect::RequestOpinions { .. }
             | Effect::Propose { .. }
             | Effect::Switches(_)

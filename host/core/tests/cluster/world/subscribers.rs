@@ -3,8 +3,9 @@
 //! They query, miss pushes, get a filter and move between nodes whose clocks differ. Whatever they read or
 //! were sent, they must hold the current list soon after it has stopped changing.
 
+use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::shop;
-use super::invariants::{Invariant, assert_invariant};
+use super::invariants::Invariant;
 use super::{EPOCH, Event, InjectedBug, World, db, service};
 use muster_core::naming::{
     CLOCK_TOLERANCE, Effect, InstanceQuery, ListTimes, PUSH_DELAY, PUSH_RETRY_DELAY, ServiceSnapshot,
@@ -42,6 +43,8 @@ struct Subscriber {
     current: List,
     /// The time from which it must hold that list.
     due: u64,
+    /// Whether it has brought another list, with a later time, from a member that differed after a fault.
+    is_ahead: bool,
 }
 
 impl Subscribers {
@@ -87,16 +90,14 @@ impl World {
                 held: Default::default(),
                 current: List::default(),
                 due: 0,
+                is_ahead: false,
             });
             self.schedule(7_000, Event::Subscriber(index));
         }
     }
 
-    /// Members list different instances while they miss each other's messages. A move from such a member with
-    /// a fast clock is a stated limit, so the clocks then agree.
     fn list_time(&self, node: usize) -> Millis {
-        let may_diverge = self.is_network_faulty() || self.plan.crashes || self.plan.blackouts;
-        let largest = if may_diverge { 0 } else { CLOCK_TOLERANCE.0 - 100 };
+        let largest = CLOCK_TOLERANCE.0 - 100;
         Millis(EPOCH + self.now + largest * CLOCK_LEADS[node] / 1_000)
     }
 
@@ -106,7 +107,7 @@ impl World {
     }
 
     pub(super) fn run_subscriber(&mut self, index: usize) {
-        let action = if self.is_fault_period() { self.subscribers.roll(100) } else { u64::MAX };
+        let action = if self.is_active_period() { self.subscribers.roll(100) } else { u64::MAX };
         match self.node_of(index) {
             Some(node) => {
                 self.assert_holds_current_list(index, node);
@@ -119,16 +120,17 @@ impl World {
             }
             None => self.move_subscriber(index),
         }
-        let wait = self.subscribers.roll(if self.is_fault_period() { 3_000 } else { 30_000 });
+        let wait = self.subscribers.roll(if self.is_active_period() { 3_000 } else { 30_000 });
         self.schedule(wait, Event::Subscriber(index));
     }
 
     fn assert_holds_current_list(&self, index: usize, node: usize) {
-        let Subscriber { service, held, current, due, .. } = &self.subscribers.all[index];
+        let Subscriber { service, held, current, due, is_ahead, .. } = &self.subscribers.all[index];
         let naming = &self.nodes[node].as_ref().unwrap().naming;
         let is_held_back = current.0.is_empty() && naming.is_in_restart_hold(self.time(node) - Millis(1));
-        let holds = self.now < *due || is_held_back || held.1 == *current;
-        assert_invariant(Invariant::SubscriberHoldsCurrentList, holds, || {
+        let holds = self.now < *due || held.1 == *current;
+        let cases = [(Exemption::RestartHold, is_held_back), (Exemption::SlowerClock, *is_ahead)];
+        self.assert_unless_exempt(Invariant::SubscriberHoldsCurrentList, holds, &cases, || {
             format!(
                 "at {} node {node} lists {current:?} for {service}, but its subscriber {held:?}",
                 self.now
@@ -163,6 +165,11 @@ impl World {
             app: "".into(),
         };
         self.update_current_list(index, node);
+        let has_had_fault = self.last_network_fault().is_some() || !self.crashes.is_empty();
+        let may_differ = has_had_fault && self.now < self.last_fault() + RECOVERS_WITHIN;
+        let push_time = self.list_time(node);
+        let Subscriber { held, current, is_ahead, .. } = &mut self.subscribers.all[index];
+        *is_ahead = may_differ && held.0 >= push_time && held.1 != *current;
         let scopes = self.filter_scopes();
         self.step(node, |naming, now| {
             naming.set_filtered_services(scopes);
@@ -204,6 +211,7 @@ impl World {
         let subscriber = &mut self.subscribers.all[index];
         if list != subscriber.current {
             subscriber.current = list;
+            subscriber.is_ahead = false;
             subscriber.allow_until(self.now + PUSH_DELAY.0);
         }
     }

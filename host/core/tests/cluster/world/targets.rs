@@ -57,7 +57,8 @@ impl World {
             return self.schedule(retry_delay, Event::Store(port));
         };
         let instance = Instance { ephemeral: false, ..Instance::new("10.2.0.1", port) };
-        if self.propose(node, &Command::RegisterInstance { service: db(), instance }) {
+        let is_dropped = self.has_bug(InjectedBug::DropsAWrite) && port == 1;
+        if is_dropped || self.propose(node, &Command::RegisterInstance { service: db(), instance }) {
             self.durable.acknowledged.insert(at_port(port));
         } else {
             self.schedule(retry_delay, Event::Store(port));
