@@ -310,7 +310,7 @@ pub enum Finding {
     NoVerdict,
     /// A persistent instance fails its changed check too.
     StillFailing(Revisions),
-    /// An instance that seems retained has passed often enough to recover. Its holder may know better.
+    /// A connection's instance has passed often enough to recover. Its holder decides.
     Recovered,
 }
 
@@ -329,4 +329,7 @@ pub struct CheckUpdate {
     pub registration: Option<u64>,
     /// The result.
     pub finding: Finding,
+    /// The reason of a recovery, for the health log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }

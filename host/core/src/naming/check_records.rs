@@ -98,7 +98,8 @@ impl Naming {
         let instance = self.registry.find(client, service).and_then(|one| one.instances.get(*position));
         let Some(instance) = instance.filter(|one| one.metadata_id() == update.metadata_id) else { return };
         if update.finding == Finding::Recovered {
-            return self.checks.confirm_recovery(Subject { service: self.registry.view(service), instance });
+            let subject = Subject { service: self.registry.view(service), instance };
+            return self.checks.confirm_recovery(subject, update.reason.as_deref());
         }
         // A member that lags may probe with a replaced check. The newcomer would then count as one that
         // arrived under that check, and get calls.

@@ -10,6 +10,7 @@
 
 mod injections;
 mod pair;
+mod recovery;
 mod replay;
 mod scripted;
 mod trio;

@@ -263,6 +263,7 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             metadata_id: "10.0.0.2:3306:EAST".into(),
             registration: None,
             finding: Finding::Passed { revision: "5f3a.1".into(), has_role: true },
+            reason: None,
         }]),
     ]
 }

@@ -5,6 +5,7 @@
 
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
+use crate::ids::ClientId;
 use crate::instance::KEY_FAILED_BINDING;
 use crate::naming::TargetId;
 use crate::persist::MetadataEdit;
@@ -17,6 +18,16 @@ impl HealthChecks {
     }
 
     fn report(&mut self, id: TargetId, subject: Subject<'_>, finding: Finding) {
+        self.report_with_reason(id, subject, finding, None);
+    }
+
+    fn report_with_reason(
+        &mut self,
+        id: TargetId,
+        subject: Subject<'_>,
+        finding: Finding,
+        reason: Option<&str>,
+    ) {
         let Some(probe) = self.probes.get(id) else { return };
         let is_from_probe = matches!(finding, Finding::Passed { .. } | Finding::NotReady { .. });
         let update = CheckUpdate {
@@ -30,6 +41,7 @@ impl HealthChecks {
                 subject.instance.check.registration
             },
             finding,
+            reason: reason.map(Into::into),
         };
         if subject.instance.ephemeral { self.updates.push(update) } else { self.proposals.record(update) }
     }
@@ -73,7 +85,9 @@ impl HealthChecks {
     }
 
     /// Proposes a health transition that the check of an instance has found, and returns whether it did.
-    /// Another process may answer at the address of a retained instance, so its holder decides on a recovery.
+    ///
+    /// Another process may answer at the address of a retained instance, and this member may not have heard
+    /// of the retention. So the holder of a connection proposes its recovery.
     pub(super) fn set_health(
         &mut self,
         id: TargetId,
@@ -81,9 +95,11 @@ impl HealthChecks {
         healthy: bool,
         reason: &str,
     ) -> bool {
-        if healthy && subject.instance.check.is_retained() {
-            self.report(id, subject, Finding::Recovered);
-            return false;
+        let has_holder =
+            self.probes.get(id).is_some_and(|probe| matches!(probe.client, ClientId::Connection(_)));
+        if healthy && has_holder {
+            self.report_with_reason(id, subject, Finding::Recovered, Some(reason));
+            return !subject.instance.check.is_retained();
         }
         let check = self.resolve(subject);
         let stamp = self.failure_stamp(id, subject, &check);
@@ -91,10 +107,12 @@ impl HealthChecks {
         true
     }
 
-    /// Proposes the recovery that another member has found, for a client that is connected to this one.
-    pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>) {
+    /// Proposes the recovery that the probing member has found, for a client that is connected to this one.
+    pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>, reason: Option<&str>) {
         if !subject.is_healthy() {
-            self.proposals.set_health(subject, true, "host.relayed the check passes on another member", None);
+            // A member of 0.8.0 sends no reason.
+            let reason = reason.unwrap_or("host.relayed the check passes on another member");
+            self.proposals.set_health(subject, true, reason, None);
         }
     }
 

@@ -236,6 +236,7 @@ fn failure_that_a_lagging_member_found_under_a_replaced_check_lists_no_newcomer(
         metadata_id: node.instance(3).metadata_id(),
         registration: node.instance(3).check.registration,
         finding: Finding::NotReady { revision },
+        reason: None,
     };
     node.step(|naming, now| naming.apply_update(now, &update));
     assert_eq!(node.ports(&CLIENT), [1, 2]);
