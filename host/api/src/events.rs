@@ -51,7 +51,7 @@ types! {
         pub total: Option<usize>,
     }
 
-    #[schemars(extend("enum" = events::EventKind::ALL.map(events::EventKind::as_str)))]
+    #[schemars(extend("enum" = events::EventKind::ALL.iter().map(|kind| kind.as_str()).collect::<Vec<_>>()))]
     pub struct EventKind(pub String);
 
     pub struct Event {

@@ -304,6 +304,8 @@ types! {
 }
 
 codes! {
+    #[derive(strum::IntoStaticStr)]
+    #[strum(serialize_all = "kebab-case")]
     pub enum ListStepKind {
         Clusters,
         Disabled,
@@ -319,17 +321,8 @@ codes! {
 }
 
 impl ListStepKind {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Clusters => "clusters",
-            Self::Disabled => "disabled",
-            Self::HeldBack => "held-back",
-            Self::Unhealthy => "unhealthy",
-            Self::Protection => "protection",
-            Self::Failing => "failing",
-            Self::Filter => "filter",
-            Self::Unknown => "unknown",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -13,7 +13,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use tokio::sync::watch;
 
 /// The status of a node. Source: Nacos `ServerStatus`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
 pub enum ServerStatus {
     /// Still loading.
     Starting,
@@ -29,30 +30,16 @@ pub enum ServerStatus {
     ReadOnly,
 }
 
-const ALL: [ServerStatus; 6] = [
-    ServerStatus::Starting,
-    ServerStatus::Up,
-    ServerStatus::Down,
-    ServerStatus::Paused,
-    ServerStatus::WriteOnly,
-    ServerStatus::ReadOnly,
-];
+const ALL: &[ServerStatus] = <ServerStatus as strum::VariantArray>::VARIANTS;
 
 impl ServerStatus {
     /// Returns the name that Nacos uses.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Starting => "STARTING",
-            Self::Up => "UP",
-            Self::Down => "DOWN",
-            Self::Paused => "PAUSED",
-            Self::WriteOnly => "WRITE_ONLY",
-            Self::ReadOnly => "READ_ONLY",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     fn from_name(name: &str) -> Option<Self> {
-        ALL.into_iter().find(|status| status.as_str() == name)
+        name.parse().ok()
     }
 }
 

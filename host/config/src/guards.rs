@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 /// Bounds the work on a value before it is validated; no valid one is as long.
 const MAX_VALUE_BYTES: usize = 256 << 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "camelCase")]
 enum GuardField {
     BetaIps,
     Tag,
@@ -23,34 +24,15 @@ enum GuardField {
     CasMd5,
     DryRun,
     /// The tag that a client reads with. It does not select the version to write.
+    #[strum(serialize = "Vipserver-Tag")]
     ClientTag,
 }
 
 impl GuardField {
-    const ALL: [Self; 9] = [
-        Self::BetaIps,
-        Self::Tag,
-        Self::GrayLabels,
-        Self::GrayName,
-        Self::GrayRuleExp,
-        Self::Beta,
-        Self::CasMd5,
-        Self::DryRun,
-        Self::ClientTag,
-    ];
+    const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
-    const fn name(self) -> &'static str {
-        match self {
-            Self::BetaIps => "betaIps",
-            Self::Tag => "tag",
-            Self::GrayLabels => "grayLabels",
-            Self::GrayName => "grayName",
-            Self::GrayRuleExp => "grayRuleExp",
-            Self::Beta => "beta",
-            Self::CasMd5 => "casMd5",
-            Self::DryRun => "dryRun",
-            Self::ClientTag => "Vipserver-Tag",
-        }
+    fn name(self) -> &'static str {
+        self.into()
     }
 
     /// Finds a field by name, ignoring case, `-` and `_`.
@@ -58,7 +40,7 @@ impl GuardField {
         fn letters(name: &str) -> impl Iterator<Item = u8> {
             name.bytes().filter(|byte| !b"-_".contains(byte)).map(|byte| byte.to_ascii_lowercase())
         }
-        Self::ALL.into_iter().find(|field| letters(field.name()).eq(letters(name)))
+        Self::ALL.iter().copied().find(|field| letters(field.name()).eq(letters(name)))
     }
 }
 

@@ -23,9 +23,21 @@ pub struct PluginLimitCaps {
 
 /// A checker's conclusion about its target.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+    strum::IntoStaticStr,
 )]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Outcome {
     /// Healthy.
     Passed,
@@ -51,14 +63,8 @@ impl Outcome {
     }
 
     /// Returns the stable name used in metrics, logs and the CLI.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Passed => "passed",
-            Self::Warning => "warning",
-            Self::Failed => "failed",
-            Self::FailedNow => "failed-now",
-            Self::Inconclusive => "inconclusive",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 
 /// The build check, which has no code; then shared strings, hex digests, networks, port formatting,
-/// JSON schemas, serialization, errors and logging.
-const ALLOWED: [&str; 10] = [
+/// JSON schemas, serialization, names of variants, errors and logging.
+const ALLOWED: [&str; 11] = [
     "muster-preflight",
     "arcstr",
     "hex",
@@ -15,6 +15,7 @@ const ALLOWED: [&str; 10] = [
     "schemars",
     "serde",
     "serde_json",
+    "strum",
     "thiserror",
     "tracing",
 ];

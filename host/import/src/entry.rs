@@ -10,9 +10,13 @@ use serde_json::Value;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The kinds that a plan counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "lowercase")]
 pub(super) enum Kind {
     Namespace,
+    #[strum(serialize = "configuration")]
     Config,
     Beta,
     History,
@@ -25,19 +29,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Namespace => "namespace",
-            Self::Config => "configuration",
-            Self::Beta => "beta",
-            Self::History => "history",
-            Self::Service => "service",
-            Self::Check => "check",
-            Self::Instance => "instance",
-            Self::User => "user",
-            Self::Role => "role",
-            Self::Permission => "permission",
-        }
+    pub(super) fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

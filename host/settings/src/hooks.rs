@@ -44,12 +44,12 @@ pub struct HookSettings {
 
 fn read_kinds(section: &mut SectionReader<'_>) -> Option<BTreeSet<EventKind>> {
     let Patterns(patterns) = section.optional("events")?;
-    let names = EventKind::ALL.map(EventKind::as_str);
+    let names = EventKind::ALL.iter().map(|kind| kind.as_str()).collect::<Vec<_>>();
     let mut kinds = BTreeSet::new();
     for text in patterns {
         let pattern = WildcardPattern::wildcard(&text);
         let matching: Vec<_> =
-            EventKind::ALL.into_iter().filter(|kind| pattern.matches(kind.as_str())).collect();
+            EventKind::ALL.iter().copied().filter(|kind| pattern.matches(kind.as_str())).collect();
         if matching.is_empty() {
             let hint = nearest(&text, &names).map_or_else(
                 || format!("the events are {}", names.join(", ")),

@@ -34,7 +34,7 @@ impl ConfigFilter {
         let words = term.split_whitespace().map(|word| (word.to_owned(), WildcardPattern::wildcard(word)));
         let words: Vec<_> = words.collect();
         let kind = params.kind.map(|name| {
-            let names = || ConfigType::ALL.map(ConfigType::as_str).join(", ");
+            let names = || ConfigType::ALL.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", ");
             ConfigType::from_name(&name.0)
                 .ok_or_else(|| ApiError::illegal(format!("type must be one of {}", names())))
         });

@@ -161,7 +161,7 @@ fn target<'c>(call: &'c Call<'_>) -> Result<ImportTarget<'c>, ImportRejection> {
         ));
     }
     let policy = call.params.get("policy").map_or(Ok(ConflictPolicy::default()), str::parse);
-    let policy = policy.map_err(ApiError::illegal)?;
+    let policy = policy.map_err(|error| ApiError::illegal(error.to_string()))?;
     let propose = comment(call, "propose")?;
     if call.params.raw("propose").is_some() {
         // A note from an unset variable must not turn a proposal into a publish.

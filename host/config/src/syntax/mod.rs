@@ -136,7 +136,7 @@ mod tests {
     proptest! {
         #[test]
         fn error_line_is_in_range_for_any_input(text in "[\\PC\n\r\t${}@\\\\:\\[\\]<>&*\"'-]{0,60}") {
-            for kind in ConfigType::ALL {
+            for &kind in ConfigType::ALL {
                 let lines = text.split(['\n', '\r']).count() + 1;
                 prop_assert!(find_error(kind, &text).is_none_or(|find_error| (1..=lines).contains(&find_error.line)));
             }

@@ -8,9 +8,7 @@ use crate::syntax::ContentSyntaxError;
 use crate::{ConfigService, PublishError, ReadError};
 use futures_util::future::join_all;
 use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata};
-use std::fmt;
 use std::io::{self, Write};
-use std::str::FromStr;
 use tokio::runtime::Handle;
 
 /// Number of concurrent publishes, which the store batches into few log entries.
@@ -19,7 +17,9 @@ const IMPORT_BATCH_SIZE: usize = 64;
 const MAX_SHOWN_PROBLEMS: usize = 20;
 
 /// The action to take when an imported configuration already exists.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "UPPERCASE", ascii_case_insensitive)]
+#[strum(parse_err_ty = UnknownPolicy, parse_err_fn = UnknownPolicy::new)]
 pub enum ConflictPolicy {
     /// Keep it, and skip all remaining items (E016).
     #[default]
@@ -30,26 +30,14 @@ pub enum ConflictPolicy {
     Overwrite,
 }
 
-impl fmt::Display for ConflictPolicy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Abort => "ABORT",
-            Self::Skip => "SKIP",
-            Self::Overwrite => "OVERWRITE",
-        })
-    }
-}
+/// Error returned for a text that is no [`ConflictPolicy`].
+#[derive(Debug, thiserror::Error)]
+#[error("policy must be ABORT, SKIP or OVERWRITE, not '{0}'")]
+pub struct UnknownPolicy(String);
 
-impl FromStr for ConflictPolicy {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.to_ascii_uppercase().as_str() {
-            "ABORT" => Ok(Self::Abort),
-            "SKIP" => Ok(Self::Skip),
-            "OVERWRITE" => Ok(Self::Overwrite),
-            _ => Err(format!("policy must be ABORT, SKIP or OVERWRITE, not '{text}'")),
-        }
+impl UnknownPolicy {
+    fn new(text: &str) -> Self {
+        Self(text.to_owned())
     }
 }
 

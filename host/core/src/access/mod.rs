@@ -27,7 +27,10 @@ pub use resource_ref::ResourceRef;
 use std::fmt;
 
 /// Kind of resource that is read or written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr, strum::VariantArray,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum ResourceKind {
     /// Services and their instances.
     Services,
@@ -53,33 +56,11 @@ pub enum ResourceKind {
 
 impl ResourceKind {
     /// All kinds.
-    pub const ALL: [Self; 10] = [
-        Self::Services,
-        Self::Configs,
-        Self::Namespaces,
-        Self::Plugins,
-        Self::Members,
-        Self::Users,
-        Self::Node,
-        Self::Backups,
-        Self::Audit,
-        Self::Migration,
-    ];
+    pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// Returns the name used in settings and commands.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Services => "services",
-            Self::Configs => "configs",
-            Self::Namespaces => "namespaces",
-            Self::Plugins => "plugins",
-            Self::Members => "members",
-            Self::Users => "users",
-            Self::Node => "node",
-            Self::Backups => "backups",
-            Self::Audit => "audit",
-            Self::Migration => "migration",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// Returns whether resources of this kind belong to a namespace and use Nacos's resource syntax.

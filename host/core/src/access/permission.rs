@@ -119,7 +119,7 @@ impl Permission {
     pub fn global_kind(&self) -> Option<ResourceKind> {
         let (kind_name, _) =
             self.resource.split_once('/').filter(|(kind_name, _)| !kind_name.contains([':', '*']))?;
-        ResourceKind::ALL.into_iter().find(|kind| !kind.is_namespaced() && kind.as_str() == kind_name)
+        ResourceKind::ALL.iter().copied().find(|kind| !kind.is_namespaced() && kind.as_str() == kind_name)
     }
 }
 
@@ -237,7 +237,7 @@ mod tests {
     fn a028_nacos_wildcards_do_not_grant_administration() {
         for text in ["*:*:*", "*", "*/*"] {
             let permissions = permission_set(&[(text, "rw")]);
-            for kind in ResourceKind::ALL {
+            for &kind in ResourceKind::ALL {
                 let resource = if kind.is_namespaced() {
                     ResourceRef::all_in(kind, "dev")
                 } else {

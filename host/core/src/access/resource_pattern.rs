@@ -46,7 +46,8 @@ impl ResourcePattern {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (head, name) = text.split_once('/').map_or((text, None), |(head, name)| (head, Some(name)));
         let global_kind = ResourceKind::ALL
-            .into_iter()
+            .iter()
+            .copied()
             .find(|resource_kind| !resource_kind.is_namespaced() && resource_kind.as_str() == head);
         if let Some((resource_kind, name)) = global_kind.zip(name) {
             // These are only ever accessed as a whole, so a narrower pattern grants nothing.

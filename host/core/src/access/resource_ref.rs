@@ -57,7 +57,7 @@ impl<'a> ResourceRef<'a> {
     /// Parses a resource in permission syntax.
     pub fn parse(text: &'a str) -> Option<Self> {
         let parse_kind =
-            |kind_name: &str| ResourceKind::ALL.into_iter().find(|kind| kind.as_str() == kind_name);
+            |kind_name: &str| ResourceKind::ALL.iter().copied().find(|kind| kind.as_str() == kind_name);
         let Some((namespace, rest)) = text.split_once(':') else {
             let (kind_name, name) = text.split_once('/').unwrap_or((text, "*"));
             return parse_kind(kind_name)

@@ -53,8 +53,22 @@ impl<'de> Deserialize<'de> for Md5 {
 }
 
 /// Content format. Source: Nacos `ConfigType`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::EnumString,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum ConfigType {
     /// Plain text.
     #[default]
@@ -77,20 +91,11 @@ pub enum ConfigType {
 
 impl ConfigType {
     /// All types.
-    pub const ALL: [Self; 8] = [
-        Self::Text,
-        Self::Properties,
-        Self::Yaml,
-        Self::Json,
-        Self::Xml,
-        Self::Html,
-        Self::Toml,
-        Self::Unset,
-    ];
+    pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// Parses an exact type name (C017).
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.as_str() == name)
+        name.parse().ok()
     }
 
     /// Infers the type from the extension of a data id.
@@ -105,17 +110,8 @@ impl ConfigType {
     }
 
     /// Returns the name that Nacos uses.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Text => "text",
-            Self::Properties => "properties",
-            Self::Yaml => "yaml",
-            Self::Json => "json",
-            Self::Xml => "xml",
-            Self::Html => "html",
-            Self::Toml => "toml",
-            Self::Unset => "unset",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The kinds of events.
 
 /// The kind of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::VariantArray)]
 pub enum EventKind {
     /// An instance became unhealthy, or was lost while healthy.
     InstanceUnhealthy,
@@ -67,38 +67,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 30] = [
-        Self::InstanceUnhealthy,
-        Self::InstanceHealthy,
-        Self::InstanceAdded,
-        Self::InstanceRemoved,
-        Self::InstanceMetadata,
-        Self::InstanceChanged,
-        Self::ServiceDown,
-        Self::ServiceUp,
-        Self::ServiceNoPrimary,
-        Self::ServiceMultiplePrimaries,
-        Self::ServiceSinglePrimary,
-        Self::ServiceUnchecked,
-        Self::ServiceChecked,
-        Self::ServiceChanged,
-        Self::MemberDown,
-        Self::MemberUp,
-        Self::MemberChanged,
-        Self::MemberDiverged,
-        Self::MemberConverged,
-        Self::RolloutPaused,
-        Self::RolloutActivated,
-        Self::RolloutRolledBack,
-        Self::PluginChanged,
-        Self::ConfigPublished,
-        Self::ConfigDeleted,
-        Self::ReleaseProposed,
-        Self::ReleaseCompleted,
-        Self::ReleaseAborted,
-        Self::NamespaceChanged,
-        Self::AccessChanged,
-    ];
+    pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// The kinds that a hook receives unless it selects others.
     pub const ALERTS: [Self; 19] = [

@@ -84,9 +84,12 @@ pub struct Lapse {
 }
 
 /// The state of a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema, strum::IntoStaticStr,
+)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "ServiceHealthState")]
+#[strum(serialize_all = "lowercase")]
 pub enum ServiceState {
     /// An instance works, and none fails.
     Working,
@@ -138,14 +141,7 @@ impl ServiceState {
     }
 
     /// Returns its name in the API.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Working => "working",
-            Self::Degraded => "degraded",
-            Self::Starting => "starting",
-            Self::Down => "down",
-            Self::Idle => "idle",
-            Self::Unknown => "unknown",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }

@@ -46,7 +46,8 @@ const MAX_PROLONGATION: u64 = 16;
 const MAX_PROBE_CYCLE: Millis = Millis::from_secs(300);
 
 /// The stage of a candidate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RolloutStage {
     /// Its files were received.
     Received,
@@ -70,18 +71,8 @@ pub enum RolloutStage {
 
 impl RolloutStage {
     /// Returns the name used in the API, metrics and the CLI.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Received => "received",
-            Self::Verified => "verified",
-            Self::Compiled => "compiled",
-            Self::Validated => "validated",
-            Self::Shadow => "shadow",
-            Self::Paused => "paused",
-            Self::Ready => "ready",
-            Self::Probation => "probation",
-            Self::Active => "active",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// Returns whether the candidate has yet to be validated.

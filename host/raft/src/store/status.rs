@@ -91,7 +91,8 @@ fn progress(metrics: &Metrics) -> ReplicationStatus {
 }
 
 /// A node's role in the Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RaftRole {
     /// Receives entries, does not vote.
     Learner,
@@ -107,14 +108,8 @@ pub enum RaftRole {
 
 impl RaftRole {
     /// Returns the name shown to operators.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Learner => "learner",
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Stopped => "stopped",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -198,7 +198,7 @@ impl HookEvent {
 
     /// Returns an endless series of examples, which has each kind of event in turn.
     pub fn examples(at: Millis) -> impl Iterator<Item = Self> {
-        let kinds = EventKind::ALL.into_iter().cycle().enumerate();
+        let kinds = EventKind::ALL.iter().copied().cycle().enumerate();
         kinds.map(move |(nth, kind)| Self::new(format!("test-{}-{nth}", at.0), &Event::example(at, kind)))
     }
 }

@@ -6,7 +6,8 @@ use crate::time::Millis;
 pub const SETTLE_TIME: Millis = Millis::from_secs(10);
 
 /// The subject of a difference.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Topic {
     /// The member list lacks a member that others list.
     MemberList,
@@ -32,33 +33,11 @@ pub enum Topic {
 
 impl Topic {
     /// All topics.
-    pub const ALL: [Self; 10] = [
-        Self::MemberList,
-        Self::Contact,
-        Self::Voters,
-        Self::DurableData,
-        Self::EphemeralData,
-        Self::LastKnown,
-        Self::Clock,
-        Self::Plugins,
-        Self::Settings,
-        Self::Unknown,
-    ];
+    pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// Returns the name used in metrics and events.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::MemberList => "member-list",
-            Self::Contact => "contact",
-            Self::Voters => "voters",
-            Self::DurableData => "durable-data",
-            Self::EphemeralData => "ephemeral-data",
-            Self::LastKnown => "last-known",
-            Self::Clock => "clock",
-            Self::Plugins => "plugins",
-            Self::Settings => "settings",
-            Self::Unknown => "unknown",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// Returns whether a difference was seen, rather than nothing could be compared.

@@ -6,7 +6,7 @@ use muster_core::cluster::agreement::{Comparison, Topic};
 
 pub(super) fn write(scrape: &mut Scrape, comparison: &Comparison) {
     let mut differences = scrape.metric(&all::MEMBER_DIFFERENCES);
-    for topic in Topic::ALL {
+    for &topic in Topic::ALL {
         let count = comparison.differences.iter().filter(|difference| difference.topic == topic).count();
         differences.add(&[topic.as_str()], count);
     }

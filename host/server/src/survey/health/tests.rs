@@ -83,7 +83,7 @@ fn members_without_differences_agree() {
 
 #[test]
 fn only_what_is_normal_in_a_rolling_change_is_a_warning() {
-    for topic in Topic::ALL {
+    for &topic in Topic::ALL {
         let health = compared(differing(topic), |_| ());
         let is_normal = matches!(topic, Topic::Settings | Topic::Plugins | Topic::LastKnown);
         assert_eq!(
