@@ -80,7 +80,7 @@ test('the owner of a namespace binds a check, forces a wrong one and undoes it',
   const newcomer = { ...instance, ip: '127.0.0.2' };
   await api('POST', '/v3/admin/ns/instance', { ...newcomer, metadata });
   await open(page, `${service}&instance=127.0.0.2:${port}/DEFAULT`);
-  await expect(row(page, '127.0.0.2')).toContainText(/Pending.*Held back/);
+  await expect(row(page, '127.0.0.2')).toContainText(/Held back.*Held back/);
   await expect(page.getByText('Clients get it after its first pass')).toBeVisible();
   await expectAccessible(page);
   await screenshot(page, 'instance-held-back');

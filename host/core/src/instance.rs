@@ -1,6 +1,6 @@
 //! Service instances and the metadata keys that Nacos reserves.
 
-use crate::check_state::{CheckRecord, CheckState, Presence, Revisions};
+use crate::check_state::{CheckRecord, Presence, Revisions};
 use crate::facts;
 use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
@@ -99,21 +99,6 @@ impl Instance {
         } else {
             *self == Self { check: self.check.clone(), ..other.clone() }
         }
-    }
-
-    /// Returns the state of a listed instance's check, or `None` if nothing probes it.
-    pub fn check_state(&self) -> Option<CheckState> {
-        if self.check.local.has_failed {
-            return Some(CheckState::Failing);
-        }
-        self.check.revision()?;
-        Some(if self.has_rejected_role() || (!self.ephemeral && !self.healthy) {
-            CheckState::Failing
-        } else if self.check.has_fresh_pass() {
-            CheckState::Passing
-        } else {
-            CheckState::Pending
-        })
     }
 
     /// Returns whether it is unhealthy because of its role, which the protection threshold never overrides.

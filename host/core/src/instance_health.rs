@@ -1,5 +1,6 @@
 //! The health of a listed instance, decoded from its stored flags and its check record.
 
+use crate::check_state::CheckState;
 use crate::facts::{KEY_REJECTED_ROLE, PRIMARY, UNKNOWN_ROLE};
 use crate::instance::Instance;
 
@@ -43,9 +44,8 @@ impl Instance {
         let check = &self.check;
         if !self.healthy {
             // A primary that has failed has a rejected role too.
-            let role = self.metadata.get(KEY_REJECTED_ROLE);
-            return match role {
-                _ if self.is_reported_down(role.is_some()) => Health::ReportedDown,
+            return match self.metadata.get(KEY_REJECTED_ROLE) {
+                _ if self.is_reported_down() => Health::ReportedDown,
                 Some(role) if role != PRIMARY && role != UNKNOWN_ROLE => Health::Standby,
                 _ => Health::Failing,
             };
@@ -61,16 +61,32 @@ impl Instance {
         }
     }
 
-    /// Returns whether an unhealthy instance would be so whatever its check says.
-    fn is_reported_down(&self, has_rejected_role: bool) -> bool {
+    /// Returns the state of a listed instance's check, or `None` if nothing probes it.
+    ///
+    /// Unlike [`Health`], it is independent of what the client reports.
+    pub fn check_state(&self) -> Option<CheckState> {
+        // The overlay's failure outlasts a removed check by a moment.
+        let is_checked = self.check.revision().is_some() || self.check.local.has_failed;
+        is_checked.then(|| match self.check.has_fresh_pass() {
+            _ if self.has_committed_failure() => CheckState::Failing,
+            true => CheckState::Passing,
+            false => CheckState::Pending,
+        })
+    }
+
+    /// Returns whether a failure of its check makes it unhealthy.
+    fn has_committed_failure(&self) -> bool {
         let check = &self.check;
         // A saved instance carries its failure, with or without the overlay.
-        let has_failed = check.local.has_failed || !check.failed.is_empty() || has_rejected_role;
-        if self.ephemeral {
-            !has_failed || check.local.is_reported_down
-        } else {
-            !has_failed && check.revision().is_none()
-        }
+        let has_record = !check.failed.is_empty() || self.has_rejected_role();
+        // Only its check sets the health of a checked persistent instance.
+        let is_set_by_check = !self.ephemeral && check.revision().is_some();
+        check.local.has_failed || (!self.healthy && (has_record || is_set_by_check))
+    }
+
+    /// Returns whether an unhealthy instance would be so whatever its check says.
+    fn is_reported_down(&self) -> bool {
+        !self.has_committed_failure() || (self.ephemeral && self.check.local.is_reported_down)
     }
 
     /// Returns whether it must pass its check before it gets calls beside an instance that has passed.

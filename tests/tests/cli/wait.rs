@@ -37,7 +37,8 @@ fn a_broken_release_fails_the_wait_and_replaces_nothing_until_it_passes() {
     });
     prints(&node, 0, "instance list web", &format!("{new} DEFAULT held-back yes"));
     prints(&node, 0, "service list", "PENDING HELD-BACK STATE\nDEFAULT_GROUP web 2 1 0 1 1");
-    assert_eq!(json(&node, &format!("instance show web {new}"))["checkState"], "pending");
+    let shown = json(&node, &format!("instance show web {new}"));
+    assert_eq!([&shown["checkState"], &shown["health"]], ["pending", "held-back"]);
     assert!(!exits(&node, 0, "status").contains("web"));
     prints(&node, 1, &format!("instance drain {old}"), "other instances: 1 pending");
 

@@ -78,6 +78,10 @@ types! {
 
     #[derive(Default)]
     pub struct CheckProgress {
+        /// Its health and the state of its check in one word. It reflects `concerns` only where those are
+        /// given. Absent before 0.9.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub health: Option<InstanceHealth>,
         /// Absent if no check covers the instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_state: Option<CheckState>,
@@ -119,6 +123,25 @@ types! {
 
 codes! {
     pub enum ReadConsistency { Local, Strong }
+
+    /// The health of an instance as operators see it. The first value that applies wins.
+    #[derive(strum::IntoStaticStr)]
+    #[strum(serialize_all = "kebab-case")]
+    pub enum InstanceHealth {
+        Standby,
+        Unhealthy,
+        Unready,
+        HeldBack,
+        Unverified,
+        Unchecked,
+        Pending,
+        Flapping,
+        Warning,
+        Healthy,
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
 }
 
 impl ServiceContents {
@@ -127,46 +150,55 @@ impl ServiceContents {
     }
 }
 
+impl InstanceHealth {
+    /// Decides the word. This is the only rule for it.
+    fn of(is_healthy: bool, check: &CheckProgress) -> Self {
+        let has = |kind| check.concerns.iter().any(|concern| concern.kind == kind);
+        match check.check_state {
+            _ if check.standby => Self::Standby,
+            _ if !is_healthy => Self::Unhealthy,
+            _ if check.unready => Self::Unready,
+            _ if check.held_back => Self::HeldBack,
+            _ if check.unverified => Self::Unverified,
+            _ if has(ConcernKind::Unchecked) => Self::Unchecked,
+            Some(CheckState::Pending) => Self::Pending,
+            _ if has(ConcernKind::Flapping) => Self::Flapping,
+            _ if has(ConcernKind::Warning) => Self::Warning,
+            _ => Self::Healthy,
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        self.into()
+    }
+}
+
 impl CheckProgress {
-    pub fn of(service: &ServiceSnapshot, instance: &Instance) -> Self {
+    pub fn of(service: &ServiceSnapshot, instance: &Instance, concerns: Vec<Concern>) -> Self {
+        let health = instance.health();
         let held_back = service.is_held_back(instance);
-        let listed = (instance.enabled && !held_back).then(|| instance.health());
-        Self {
+        let listed = (instance.enabled && !held_back).then_some(health);
+        let details = Self {
+            health: None,
             check_state: instance.check_state(),
             held_back,
             unverified: listed == Some(Health::Blind) && instance.check.awaits_readiness(),
-            standby: instance.health() == Health::Standby,
+            standby: health == Health::Standby,
             unready: listed == Some(Health::Starting { has_failed: true }),
-            concerns: Vec::new(),
-        }
+            concerns,
+        };
+        Self { health: Some(InstanceHealth::of(instance.healthy, &details)), ..details }
     }
 }
 
 impl InstanceState {
-    /// Returns whether clients get it as healthy, apart from the protection threshold.
-    pub const fn is_served(&self) -> bool {
-        (self.healthy || self.spared) && !self.check.held_back
-    }
-
     pub fn address(&self) -> String {
         format_address(&self.ip, self.port)
     }
 
-    /// Returns its health and the state of its check in one word.
-    pub fn health(&self) -> &'static str {
-        let has = |kind| self.check.concerns.iter().any(|concern| concern.kind == kind);
-        match self.check.check_state {
-            _ if self.check.standby => "standby",
-            _ if !self.healthy => "unhealthy",
-            _ if self.check.unready => "unready",
-            _ if self.check.held_back => "held-back",
-            _ if self.check.unverified => "unverified",
-            _ if has(ConcernKind::Unchecked) => "unchecked",
-            Some(CheckState::Pending) => "pending",
-            _ if has(ConcernKind::Flapping) => "flapping",
-            _ if has(ConcernKind::Warning) => "warning",
-            _ => "healthy",
-        }
+    /// Returns the node's word for its health. A node of 0.8.0 sends only the details.
+    pub fn health(&self) -> InstanceHealth {
+        self.check.health.unwrap_or_else(|| InstanceHealth::of(self.healthy, &self.check))
     }
 }
 
@@ -201,5 +233,38 @@ impl From<&Instance> for InstanceValues {
 impl From<&Overlay> for InstanceOverrides {
     fn from(overlay: &Overlay) -> Self {
         Self { enabled: overlay.enabled, weight: overlay.weight, metadata: pairs(&overlay.metadata) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn word(mut fields: Value) -> &'static str {
+        let instance = json!({
+            "ip": "127.0.0.1", "port": 80, "clusterName": "DEFAULT", "weight": 1, "enabled": true, "metadata": {},
+        });
+        fields.as_object_mut().unwrap().extend(instance.as_object().unwrap().clone());
+        serde_json::from_value::<InstanceState>(fields).unwrap().health().as_str()
+    }
+
+    #[test]
+    fn word_of_the_node_wins_over_the_details() {
+        assert_eq!(word(json!({"healthy": false, "standby": true, "health": "unhealthy"})), "unhealthy");
+        assert_eq!(word(json!({"healthy": true, "health": "of-a-later-release"})), "unknown");
+    }
+
+    #[test]
+    fn details_give_the_word_if_the_node_sends_none() {
+        let pending = |kind| {
+            let concern =
+                json!({"kind": kind, "instances": 1, "since": 0, "code": "", "message": "", "failures": 0});
+            json!({"healthy": true, "checkState": "pending", "concerns": [concern]})
+        };
+        assert_eq!(word(json!({"healthy": false, "standby": true})), "standby");
+        assert_eq!(word(json!({"healthy": true, "checkState": "pending", "heldBack": true})), "held-back");
+        assert_eq!(word(pending("unchecked")), "unchecked");
+        assert_eq!(word(pending("flapping")), "pending");
     }
 }

@@ -3,7 +3,7 @@
 use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, print_line, warn};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use muster_api::naming::{InstanceState, OriginKind, ServiceContents};
+use muster_api::naming::{InstanceHealth, InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
 use muster_core::facts::LIKELY_MISTAKE;
@@ -53,6 +53,12 @@ pub(super) fn without_copies<'a>(
     (own, copies.len())
 }
 
+/// Returns whether a new check has to pass an instance, because clients get it as healthy.
+fn must_pass(instance: &InstanceState) -> bool {
+    use InstanceHealth::{HeldBack, Standby, Unhealthy};
+    instance.spared || !matches!(instance.health(), Unhealthy | Standby | HeldBack)
+}
+
 pub(super) fn warn_of_copies(subject: &str, copied: usize) {
     if copied > 0 {
         let instances = count(copied, "copied instance");
@@ -74,7 +80,7 @@ pub(super) async fn passes_or_warn(
     let subject = format!("the new check of {}", client.label());
     let (instances, copied) = without_copies(state, cluster);
     warn_of_copies(&subject, copied);
-    let healthy = instances.into_iter().filter(|one| one.is_served());
+    let healthy = instances.into_iter().filter(|one| must_pass(one));
     let probes = stream::iter(healthy.clone()).map(|one| async move {
         Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
     });
@@ -142,7 +148,7 @@ pub(super) async fn run(
     });
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
     warn_of_mistakes("the check", tests.iter().filter_map(|(_, test)| test.result.as_ref()));
-    let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.is_served());
+    let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| must_pass(instance));
     let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
     let to_json = |(address, test): &(String, CheckTest)| {
         json!({

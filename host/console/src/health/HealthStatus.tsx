@@ -29,41 +29,32 @@ export function ServiceStatus({ status }: { status: ServiceState }): JSX.Element
   return <Status tone={SERVICE_TONES[status]}>{health[status]}</Status>;
 }
 
-type Checked = Pick<
-  Schemas['ServiceInstance'],
-  'healthy' | 'checkState' | 'unverified' | 'standby' | 'unready' | 'concerns'
->;
+export type InstanceHealth = Schemas['InstanceHealth'];
+type Checked = Pick<Schemas['ServiceInstance'], 'health' | 'healthy' | 'checkState' | 'standby'>;
 
-export const INSTANCE_TONES = {
+/** Worst first. */
+export const INSTANCE_TONES: Record<InstanceHealth, Tone> = {
   unhealthy: 'bad',
   unready: 'warning',
-  standby: 'muted',
   unverified: 'warning',
   ...CONCERN_TONES,
+  'held-back': 'accent',
   pending: 'accent',
   healthy: 'good',
-} as const;
+  standby: 'muted',
+};
 
-export function instanceState({
-  healthy,
-  checkState,
-  unverified,
-  standby,
-  unready,
-  concerns,
-}: Checked): keyof typeof INSTANCE_TONES {
-  if (standby) return 'standby';
-  if (!healthy) return 'unhealthy';
-  if (unready) return 'unready';
-  if (unverified) return 'unverified';
-  if (concerns?.[0]) return concerns[0].kind;
+/** Returns the node's word. A node of 0.8.0 sends none, and may respond during an upgrade behind a load balancer. */
+export function instanceHealth({ health, healthy, checkState, standby }: Checked): InstanceHealth {
+  if (health) return health;
+  if (!healthy) return standby ? 'standby' : 'unhealthy';
   return checkState === 'pending' ? 'pending' : 'healthy';
 }
 
-export function InstanceStatus(instance: Checked): JSX.Element {
-  const state = instanceState(instance);
+export function InstanceStatus({ state }: { state: InstanceHealth }): JSX.Element {
+  const tone = INSTANCE_TONES[state];
   return (
-    <Status tone={INSTANCE_TONES[state]} icon={state === 'pending' ? Clock : undefined}>
+    <Status tone={tone} icon={tone === 'accent' ? Clock : undefined}>
       {health[state]}
     </Status>
   );

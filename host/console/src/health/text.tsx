@@ -8,7 +8,7 @@ export const health = {
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),
   pending: tr('Pending', '待检查'),
-  heldBack: tr('Held back', '暂不下发'),
+  'held-back': tr('Held back', '暂不下发'),
   unverified: tr('Unverified', '未验证'),
   standby: tr('Standby', '备用'),
   unready: tr('Not ready', '未就绪'),

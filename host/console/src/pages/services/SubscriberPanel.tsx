@@ -44,7 +44,7 @@ export function SubscriberPanel({ id, clientId, onClose }: Props): JSX.Element |
                     {instance.leftOutBy ? (
                       t.leftOut[instance.leftOutBy]
                     ) : (
-                      <InstanceStatus healthy={!!instance.shownHealthy} />
+                      <InstanceStatus state={instance.shownHealthy ? 'healthy' : 'unhealthy'} />
                     )}
                   </div>
                 ))}

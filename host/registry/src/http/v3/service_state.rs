@@ -51,10 +51,7 @@ impl Serialize for Instances {
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
                 spared: self.snapshot.is_spared(instance),
-                check: CheckProgress {
-                    concerns: self.concerns.of(instance),
-                    ..CheckProgress::of(&self.snapshot, instance)
-                },
+                check: CheckProgress::of(&self.snapshot, instance, self.concerns.of(instance)),
                 origin: self.origins.as_ref().map(|origins| origins.of(instance)),
                 ..InstanceState::from(&**instance)
             }

@@ -75,10 +75,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
             ephemeral: instance.ephemeral,
             healthy: instance.healthy,
             effective_healthy: decided.is_effectively_healthy(),
-            check: CheckProgress {
-                concerns: concerns.value.of(instance),
-                ..CheckProgress::of(&snapshot, instance)
-            },
+            check: CheckProgress::of(&snapshot, instance, concerns.value.of(instance)),
             metadata: instance.metadata.clone(),
             cause: causes.value.of(instance),
             origin: Some(origins.of(instance)),

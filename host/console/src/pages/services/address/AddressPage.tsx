@@ -5,7 +5,7 @@ import { useApi } from '../../../api/query';
 import { usePermission } from '../../../api/session';
 import { Page } from '../../../app/Page';
 import { pageTitles } from '../../../app/text';
-import { InstanceStatus } from '../../../health/HealthStatus';
+import { InstanceStatus, instanceHealth } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
 import { address, number } from '../../../lib/format';
 import { serviceHref, serviceOf } from '../../../lib/links';
@@ -53,7 +53,13 @@ const COLUMNS: Column<Located>[] = [
     sort: (row) => row.instance.port,
     cell: (row) => <code>{row.instance.port}</code>,
   },
-  { id: 'health', title: instanceText.health, width: 120, phone: 'right', cell: (row) => InstanceStatus(row.instance) },
+  {
+    id: 'health',
+    title: instanceText.health,
+    width: 120,
+    phone: 'right',
+    cell: (row) => <InstanceStatus state={instanceHealth(row.instance)} />,
+  },
   { id: 'state', title: t.state, width: 180, phone: 'below-right', cell: State },
   {
     id: 'elsewhere',

@@ -2,7 +2,7 @@ import { Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { useApi } from '../../../api/query';
-import { InstanceStatus } from '../../../health/HealthStatus';
+import { InstanceStatus, instanceHealth } from '../../../health/HealthStatus';
 import { Strip, StripLegend } from '../../../health/Strip';
 import { health } from '../../../health/text';
 import { address } from '../../../lib/format';
@@ -21,7 +21,7 @@ import { useInstanceActions } from './useInstanceActions';
 
 function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack, unready }: Instance): JSX.Element {
   if (!enabled) return <Status tone="muted">{health.disabled}</Status>;
-  if (heldBack) return <span class="accent">{health.heldBack}</span>;
+  if (heldBack) return <span class="accent not-on-phone">{health['held-back']}</span>;
   if (effectiveHealthy === healthy && !unready)
     return <span class="secondary not-on-phone">{healthy ? health.healthy : health.unhealthy}</span>;
   const state = effectiveHealthy ? health.healthy : health.unhealthy;
@@ -117,7 +117,13 @@ export function InstanceTable({
             sort: (row) => row.clusterName,
             cell: (row) => <span class="secondary">{row.clusterName}</span>,
           },
-          { id: 'health', title: t.health, width: selected ? 106 : 112, phone: 'right', cell: InstanceStatus },
+          {
+            id: 'health',
+            title: t.health,
+            width: selected ? 106 : 112,
+            phone: 'right',
+            cell: (row) => <InstanceStatus state={instanceHealth(row)} />,
+          },
           { id: 'effective', title: t.clientsSee, width: selected ? 98 : 112, phone: 'below-right', cell: ClientsSee },
           !selected && hasOrigins && { id: 'origin', title: t.origin, width: 230, cell: Origin },
           !selected &&

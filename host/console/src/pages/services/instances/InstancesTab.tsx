@@ -1,6 +1,7 @@
 import { Boxes, Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { INSTANCE_TONES, type InstanceHealth, instanceHealth } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
 import { bindingsHref } from '../../../lib/links';
 import { hrefWith, useParam } from '../../../lib/router';
@@ -11,23 +12,14 @@ import { Notice } from '../../../ui/Notice';
 import { Segmented } from '../../../ui/Segmented';
 import { common } from '../../../ui/text';
 import { t as checkText } from '../check/text';
-import { type Instance, instanceKey, type ServiceProps } from '../service';
+import { instanceKey, type ServiceProps } from '../service';
 import { Funnel } from './Funnel';
 import { InstanceTable } from './InstanceTable';
 import { t } from './text';
 
-/** Worst first. */
-const STATES = ['unhealthy', 'unready', 'pending', 'healthy', 'standby', 'disabled'] as const;
-/** Their filters are shown only while an instance has the state. */
-const RARE_STATES = ['unready', 'pending', 'standby'];
-
-function stateOf({ enabled, healthy, standby, unready, checkState }: Instance): (typeof STATES)[number] {
-  if (!enabled) return 'disabled';
-  if (standby) return 'standby';
-  if (!healthy) return 'unhealthy';
-  if (unready) return 'unready';
-  return checkState === 'pending' ? 'pending' : 'healthy';
-}
+const STATES = [...(Object.keys(INSTANCE_TONES) as InstanceHealth[]), 'disabled'] as const;
+/** The other filters are shown only while an instance has their state. */
+const COMMON_FILTERS = ['', 'unhealthy', 'healthy', 'disabled'];
 
 export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
   const { service, instances, clusters } = detail;
@@ -44,7 +36,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
     const byState = STATES.map((id) => ({
       id,
       label: health[id],
-      rows: found.filter((instance) => stateOf(instance) === id),
+      rows: found.filter((instance) => (instance.enabled ? instanceHealth(instance) : 'disabled') === id),
     }));
     return [{ id: '', label: common.all, rows: byState.flatMap(({ rows }) => rows) }, ...byState];
   }, [instances, filter, cluster]);
@@ -87,7 +79,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
           value={state}
           onChange={setState}
           choices={groups
-            .filter(({ id, rows }) => !RARE_STATES.includes(id) || id === state || rows.length > 0)
+            .filter(({ id, rows }) => COMMON_FILTERS.includes(id) || id === state || rows.length > 0)
             .map(({ id, label, rows }) => ({ id, label, count: rows.length }))}
         />
         <span class="grow" />

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
-import { INSTANCE_TONES, instanceState } from '../../../health/HealthStatus';
+import { INSTANCE_TONES, type InstanceHealth, instanceHealth } from '../../../health/HealthStatus';
 import { causes, health } from '../../../health/text';
 import { address, preciseTime, shellQuote } from '../../../lib/format';
 import { Async } from '../../../ui/Async';
@@ -20,11 +20,17 @@ import { Reasons } from './Reasons';
 import { RecentChecks } from './RecentChecks';
 import { t } from './text';
 
-function question({ healthy, standby, unready, unverified, checkState }: Instance): string {
-  if (standby) return t.whyStandby;
-  if (!healthy) return t.whyUnhealthy;
-  if (unready) return t.whyUnready;
-  return unverified || checkState === 'pending' ? t.whyPending : t.whyHealthy;
+function question(state: InstanceHealth): string {
+  const questions: Partial<Record<InstanceHealth, string>> = {
+    standby: t.whyStandby,
+    unhealthy: t.whyUnhealthy,
+    unready: t.whyUnready,
+    unverified: t.whyPending,
+    unchecked: t.whyPending,
+    'held-back': t.whyPending,
+    pending: t.whyPending,
+  };
+  return questions[state] ?? t.whyHealthy;
 }
 
 function summary({ cause, standby }: Instance, probe: Schemas['ProbeState'] | null | undefined): string | undefined {
@@ -42,7 +48,7 @@ export function WhyPanel({
   onClose,
 }: ServiceProps & { instance: Instance; onClose: () => void }): JSX.Element {
   const { ip, port, clusterName, healthy, metadata } = instance;
-  const state = instanceState(instance);
+  const state = instanceHealth(instance);
   const name = address(ip, port);
   const target = { ...id, ip, port, clusterName };
   const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
@@ -81,7 +87,7 @@ export function WhyPanel({
     <Panel label={name} head={head} footer={footer} onClose={onClose}>
       <PanelSection>
         <div>
-          <h2 class="panel-title">{question(instance)}</h2>
+          <h2 class="panel-title">{question(state)}</h2>
           <p class="secondary">{summary(instance, query.data?.probe)}</p>
         </div>
       </PanelSection>

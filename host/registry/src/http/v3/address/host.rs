@@ -125,7 +125,7 @@ impl HostState {
                     registered: overridden.map(|one| (&*one.registered).into()),
                     overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),
                     origin: Some(origins.of(instance)),
-                    check: CheckProgress::of(service, instance),
+                    check: CheckProgress::of(service, instance, Vec::new()),
                     ..InstanceState::from(&**instance)
                 },
             };
