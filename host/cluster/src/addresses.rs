@@ -61,7 +61,7 @@ impl ClusterHub {
         match self.connect(address, as_check).await {
             Ok((found, ..)) if found.incarnation == expected_incarnation => Occupant::Expected,
             Ok(_) | Err(DialError::Misconfigured(_)) => Occupant::Other,
-            Err(DialError::Other(_)) => Occupant::Unreachable,
+            Err(DialError::Refused(_) | DialError::Other(_)) => Occupant::Unreachable,
         }
     }
 }

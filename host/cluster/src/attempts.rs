@@ -133,11 +133,21 @@ pub(super) enum DialError {
     /// An operator must fix the cause.
     #[error(transparent)]
     Misconfigured(#[from] ConnectFailure),
+    /// Nothing listens at the address.
+    #[error("{0}")]
+    Refused(String),
     #[error("{0}")]
     Other(String),
 }
 
 impl DialError {
+    pub(super) fn of_connect(cause: std::io::Error) -> Self {
+        match cause.kind() {
+            std::io::ErrorKind::ConnectionRefused => Self::Refused(cause.to_string()),
+            _ => Self::other(cause),
+        }
+    }
+
     pub(super) fn other(cause: impl std::fmt::Display) -> Self {
         Self::Other(cause.to_string())
     }
@@ -200,7 +210,7 @@ impl DialState {
     pub(super) fn connect_failure(&self) -> Option<&ConnectFailure> {
         match &self.error {
             Some(DialError::Misconfigured(failure)) => Some(failure),
-            Some(DialError::Other(_)) | None => None,
+            Some(DialError::Refused(_) | DialError::Other(_)) | None => None,
         }
     }
 }

@@ -162,7 +162,7 @@ impl ClusterHub {
         let first = self.state().attempts.get(address).map_or(0, |attempt| attempt.key);
         let mut standing = Standing::Unproven;
         for (position, key) in self.options().psk.keys_from(first) {
-            let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
+            let stream = TcpStream::connect((host, port)).await.map_err(DialError::of_connect)?;
             stream.set_nodelay(true).map_err(DialError::other)?;
             let hello = adjust(self.hello().await.map_err(DialError::Other)?);
             match secure::initiate(stream, key, &hello).await {
@@ -204,7 +204,7 @@ impl ClusterHub {
         let mut state = self.state();
         let attempt = state.attempts.entry(address.to_owned()).or_default();
         match (attempt.record_failure(Instant::now(), error), error) {
-            (true, DialError::Other(_)) => {
+            (true, DialError::Refused(_) | DialError::Other(_)) => {
                 tracing::info!(member = address, %error, "failed to connect to member")
             }
             (true, _) => tracing::warn!(member = address, %error, "failed to connect to member"),
@@ -227,12 +227,9 @@ impl ClusterHub {
             self.set_alias(address, false);
         }
         // Unlike silence, these show at once that the member takes no part.
-        let is_certain = match error {
-            DialError::Misconfigured(_) => true,
-            DialError::Other(reason) => reason.to_ascii_lowercase().contains("connection refused"),
-        };
+        let is_certain = matches!(error, DialError::Misconfigured(_) | DialError::Refused(_));
         if is_certain && link.is_none() && member_state != Some(MemberState::Down) {
-            self.mark_failed(address, &error.to_string());
+            self.mark_failed(address, error);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Maintains a connection to every member, exchanges status reports, and notifies the naming loop of
 //! membership changes.
 
-use super::attempts::DialState;
+use super::attempts::{DialError, DialState};
 use super::frame::{MemberFrame, StatusReport, own};
 use super::links::{MemberLink, MemberLinks};
 use super::list;
@@ -12,7 +12,7 @@ use super::service_record::ServiceRecordFile;
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::sole_voter::{ServiceRecord, SoleVoter};
-use muster_core::cluster::{MemberList, MemberView, NodeId};
+use muster_core::cluster::{MemberList, MemberView, NodeId, ReportFailure};
 use muster_raft::{JoinState, Store};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -412,24 +412,24 @@ impl ClusterHub {
         self.spawn("member report", |hub| async move {
             match hub.request_report(&address).await {
                 Ok((id, report)) => hub.mark_reached(&address, id, report),
-                Err(reason) => hub.mark_failed(&address, &reason),
+                Err(error) => hub.mark_failed(&address, &error),
             }
         });
     }
 
-    async fn request_report(&self, address: &str) -> Result<(NodeId, StatusReport), String> {
+    async fn request_report(&self, address: &str) -> Result<(NodeId, StatusReport), DialError> {
         let (id, error) = {
             let state = self.state();
             let attempt = state.attempts.get(address);
             (attempt.and_then(|attempt| attempt.id), attempt.and_then(|attempt| attempt.error.clone()))
         };
         let Some(id) = id.filter(|id| self.options.links.get(*id).is_some()) else {
-            return Err(error.map_or_else(|| "not connected".into(), |error| error.to_string()));
+            return Err(error.unwrap_or_else(|| DialError::other("not connected")));
         };
-        let body = CallBody::new(own::REPORT, &self.own_report()).map_err(|error| error.to_string())?;
+        let body = CallBody::new(own::REPORT, &self.own_report()).map_err(DialError::other)?;
         let response = self.options.links.call(id, body, REPORT_TIMEOUT).await;
-        let response = response.map_err(|error| error.to_string())?;
-        let report = response.read().map_err(|_| "unexpected response")?;
+        let response = response.map_err(DialError::other)?;
+        let report = response.read().map_err(|_| DialError::other("unexpected response"))?;
         Ok((id, report))
     }
 
@@ -484,10 +484,14 @@ impl ClusterHub {
         }
     }
 
-    pub(super) fn mark_failed(&self, address: &str, reason: &str) {
-        let changed = self.state().members.record_failure(address, reason);
+    pub(super) fn mark_failed(&self, address: &str, error: &DialError) {
+        let failure = match error {
+            DialError::Refused(_) => ReportFailure::Refused,
+            DialError::Misconfigured(_) | DialError::Other(_) => ReportFailure::Other,
+        };
+        let changed = self.state().members.record_failure(address, failure);
         if changed {
-            tracing::warn!(member = address, error = reason, "member is not responding");
+            tracing::warn!(member = address, error = error.to_string(), "member is not responding");
             self.changed.notify_one();
         }
     }

@@ -155,18 +155,6 @@ impl BindingScope {
         Scope { namespace, group, service, cluster, ..Scope::default() }
     }
 
-    /// Returns the service clusters of a scope from its displayed form, which the audit log has.
-    pub(crate) fn parse_clusters(text: &str) -> Option<Scope> {
-        let mut rest = text.split(" match:").next()?.split(" instances=").next()?;
-        let [cluster, service, group] = [" cluster=", " service=", " group="].map(|label| {
-            let (before, name) = rest.split_once(label).unwrap_or((rest, ANY));
-            rest = before;
-            name.to_owned()
-        });
-        let whole = Self::of_namespace(rest.strip_prefix("namespace=")?);
-        Some(Self { group, service, cluster, ..whole }.clusters())
-    }
-
     /// Validates a new scope.
     ///
     /// # Errors

@@ -93,7 +93,7 @@ impl DirectoryWatcher {
                     watched.status = FileStatus { version, refusal: None };
                     found.push(package);
                 }
-                Err(error) => self.skip(&path, &error),
+                Err(error) => self.skip(&path, error.without_section()),
             }
         }
         found
@@ -103,9 +103,7 @@ impl DirectoryWatcher {
     pub(crate) fn skip(&mut self, path: &Path, error: &dyn Display) {
         tracing::warn!(file = %path.display(), %error, "skipping file in plugins.directory");
         if let Some(watched) = self.files.get_mut(path) {
-            watched.status.refusal = Some(
-                error.to_string().trim_start_matches("plugins: ").chars().take(MAX_REASON_CHARS).collect(),
-            );
+            watched.status.refusal = Some(error.to_string().chars().take(MAX_REASON_CHARS).collect());
         }
     }
 

@@ -30,17 +30,9 @@ pub enum PluginsError {
         /// The cause.
         source: io::Error,
     },
-    /// A file cannot be read.
-    #[error("plugins: cannot read {}: {source}", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        source: io::Error,
-    },
-    /// A plugin's files are incomplete or too large.
+    /// A plugin's files cannot be used.
     #[error("plugins: {0}")]
-    Package(#[from] PackageError),
+    File(PluginFileError),
     /// A plugin is not trusted.
     #[error("plugin {}: {source}", path.display())]
     Trust {
@@ -56,16 +48,6 @@ pub enum PluginsError {
         path: PathBuf,
         /// The cause.
         source: LoadError,
-    },
-    /// Two plugins of one kind have the same name.
-    #[error("plugins: {} and {} are both named {name:?}; rename one", first.display(), second.display())]
-    DuplicateName {
-        /// The name.
-        name: String,
-        /// The first file.
-        first: PathBuf,
-        /// The second file.
-        second: PathBuf,
     },
     /// The settings name a plugin whose file was skipped.
     #[error("{setting}: the file of {name:?} cannot be used: {source}")]
@@ -91,6 +73,48 @@ pub enum PluginsError {
         name: String,
         /// The file.
         path: PathBuf,
+    },
+}
+
+impl PluginsError {
+    /// Returns the message for a reader who knows that it is about a file of `plugins.directory`.
+    pub(crate) fn without_section(&self) -> &dyn std::fmt::Display {
+        match self {
+            Self::File(error) => error,
+            _ => self,
+        }
+    }
+}
+
+impl From<PackageError> for PluginsError {
+    fn from(error: PackageError) -> Self {
+        Self::File(error.into())
+    }
+}
+
+/// Error returned when the files of a plugin cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum PluginFileError {
+    /// A file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// A plugin's files are incomplete or too large.
+    #[error("{0}")]
+    Package(#[from] PackageError),
+    /// Two plugins of one kind have the same name.
+    #[error("{} and {} are both named {name:?}; rename one", first.display(), second.display())]
+    DuplicateName {
+        /// The name.
+        name: String,
+        /// The first file.
+        first: PathBuf,
+        /// The second file.
+        second: PathBuf,
     },
 }
 
@@ -322,7 +346,7 @@ pub fn read_plugin(path: &Path) -> Result<PluginComponent, PluginsError> {
 /// Reads the bytes of a component, enforcing the size limit.
 ///
 /// # Errors
-/// [`PluginsError::Unreadable`], [`PluginsError::Load`].
+/// [`PluginsError::File`], [`PluginsError::Load`].
 pub fn read_component(path: &Path) -> Result<Bytes, PluginsError> {
     let size = std::fs::metadata(path).map_err(unreadable(path))?.len();
     let size = usize::try_from(size).unwrap_or(usize::MAX);
@@ -335,5 +359,5 @@ pub fn read_component(path: &Path) -> Result<Bytes, PluginsError> {
 
 fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> PluginsError {
     let path = path.to_owned();
-    move |source| PluginsError::Unreadable { path, source }
+    move |source| PluginsError::File(PluginFileError::Unreadable { path, source })
 }

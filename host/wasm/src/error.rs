@@ -123,9 +123,9 @@ pub enum FaultKind {
 /// Messages of guest failures are stored in traces and compared on replay, so rewording one makes existing
 /// traces diverge.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {}", self.plugin(), self.reason())]
 pub enum PluginError {
     /// The guest trapped: panic, invalid pointer, stack overflow or out of memory.
-    #[error("{plugin}: trapped: {text}")]
     Trap {
         /// Plugin name.
         plugin: String,
@@ -133,7 +133,6 @@ pub enum PluginError {
         text: String,
     },
     /// The deadline expired for a reason other than a slow target.
-    #[error("{plugin}: not done after {after:?}")]
     Deadline {
         /// Plugin name.
         plugin: String,
@@ -141,7 +140,6 @@ pub enum PluginError {
         after: Duration,
     },
     /// The call exceeded its CPU limit.
-    #[error("{plugin}: used more than {limit:?} of CPU")]
     Cpu {
         /// Plugin name.
         plugin: String,
@@ -149,7 +147,6 @@ pub enum PluginError {
         limit: Duration,
     },
     /// The guest reported a fault.
-    #[error("{plugin}: {message}")]
     Fault {
         /// Plugin name.
         plugin: String,
@@ -161,7 +158,6 @@ pub enum PluginError {
         message: String,
     },
     /// The guest failed after an access was denied for lack of a grant.
-    #[error("{plugin}: {message}: access is not granted; {grant}")]
     NotGranted {
         /// Plugin name.
         plugin: String,
@@ -171,7 +167,6 @@ pub enum PluginError {
         grant: String,
     },
     /// No capacity for the call became available in time. Not the plugin's fault.
-    #[error("{plugin}: overloaded: {text}")]
     Overloaded {
         /// Plugin name.
         plugin: String,
@@ -181,10 +176,6 @@ pub enum PluginError {
         is_own_limit: bool,
     },
     /// The plugin is quarantined after repeated faults.
-    #[error(
-        "{plugin}: quarantined for another {retry_in:?}{}",
-        if *is_global { "" } else { ", for this service only" }
-    )]
     Quarantined {
         /// Plugin name.
         plugin: String,
@@ -194,13 +185,11 @@ pub enum PluginError {
         retry_in: Duration,
     },
     /// An operator has disabled the plugin.
-    #[error("{plugin}: disabled by an operator")]
     Disabled {
         /// Plugin name.
         plugin: String,
     },
     /// The output exceeds a limit.
-    #[error("{plugin}: answered too much: {text}")]
     OutputTooLarge {
         /// Plugin name.
         plugin: String,
@@ -208,7 +197,6 @@ pub enum PluginError {
         text: String,
     },
     /// The output is invalid, such as an index past the end of the list.
-    #[error("{plugin}: answered wrongly: {text}")]
     InvalidOutput {
         /// Plugin name.
         plugin: String,
@@ -217,7 +205,6 @@ pub enum PluginError {
     },
     /// A lookup's endpoint, or a check's endpoint other than its target, did not respond in time. Not the
     /// plugin's fault.
-    #[error("{plugin}: endpoint timed out after {after:?}")]
     EndpointTimedOut {
         /// Plugin name.
         plugin: String,
@@ -225,7 +212,6 @@ pub enum PluginError {
         after: Duration,
     },
     /// The host is shutting down.
-    #[error("{plugin}: the plugin host is stopping")]
     Stopped {
         /// Plugin name.
         plugin: String,
@@ -233,6 +219,44 @@ pub enum PluginError {
 }
 
 impl PluginError {
+    fn plugin(&self) -> &str {
+        match self {
+            Self::Trap { plugin, .. }
+            | Self::Deadline { plugin, .. }
+            | Self::Cpu { plugin, .. }
+            | Self::Fault { plugin, .. }
+            | Self::NotGranted { plugin, .. }
+            | Self::Overloaded { plugin, .. }
+            | Self::Quarantined { plugin, .. }
+            | Self::Disabled { plugin }
+            | Self::OutputTooLarge { plugin, .. }
+            | Self::InvalidOutput { plugin, .. }
+            | Self::EndpointTimedOut { plugin, .. }
+            | Self::Stopped { plugin } => plugin,
+        }
+    }
+
+    /// Returns the message without the name of the plugin.
+    pub fn reason(&self) -> String {
+        match self {
+            Self::Trap { text, .. } => format!("trapped: {text}"),
+            Self::Deadline { after, .. } => format!("not done after {after:?}"),
+            Self::Cpu { limit, .. } => format!("used more than {limit:?} of CPU"),
+            Self::Fault { message, .. } => message.clone(),
+            Self::NotGranted { message, grant, .. } => format!("{message}: access is not granted; {grant}"),
+            Self::Overloaded { text, .. } => format!("overloaded: {text}"),
+            Self::Quarantined { is_global, retry_in, .. } => {
+                let extent = if *is_global { "" } else { ", for this service only" };
+                format!("quarantined for another {retry_in:?}{extent}")
+            }
+            Self::Disabled { .. } => "disabled by an operator".into(),
+            Self::OutputTooLarge { text, .. } => format!("answered too much: {text}"),
+            Self::InvalidOutput { text, .. } => format!("answered wrongly: {text}"),
+            Self::EndpointTimedOut { after, .. } => format!("endpoint timed out after {after:?}"),
+            Self::Stopped { .. } => "the plugin host is stopping".into(),
+        }
+    }
+
     /// Returns a stable dotted code for metrics and logs.
     pub const fn code(&self) -> &'static str {
         match self {

@@ -14,6 +14,15 @@ pub const RECHECK_INTERVAL: Millis = Millis::from_secs(5);
 /// Consecutive failures tolerated before a member is DOWN. Source: Nacos `nacos.core.member.fail-access-cnt`.
 pub const MAX_FAILURES: u32 = 3;
 
+/// Why a report to a member failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReportFailure {
+    /// Its host refused the connection, so its process is not running.
+    Refused,
+    /// Any other cause, which may be temporary.
+    Other,
+}
+
 /// Liveness state of a member. Source: Nacos `NodeState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
@@ -180,13 +189,12 @@ impl MemberList {
 
     /// Records a failed report, and returns whether the member's state changed. A refused connection marks it
     /// DOWN at once.
-    pub fn record_failure(&mut self, address: &str, reason: &str) -> bool {
+    pub fn record_failure(&mut self, address: &str, failure: ReportFailure) -> bool {
         let Some(peer) = self.peers.get_mut(address) else { return false };
         peer.failures = peer.failures.saturating_add(1);
-        let refused = reason.to_ascii_lowercase().contains("connection refused");
         let state = match peer.state {
             MemberState::Isolation => return false,
-            _ if refused || peer.failures > MAX_FAILURES => MemberState::Down,
+            _ if failure == ReportFailure::Refused || peer.failures > MAX_FAILURES => MemberState::Down,
             MemberState::Down => MemberState::Down,
             _ => MemberState::Suspicious,
         };
@@ -249,7 +257,7 @@ mod tests {
     fn members_that_are_not_up_are_retried_every_five_seconds() {
         let mut members = members();
         members.start_reports(Millis(0));
-        members.record_failure(C, "timeout");
+        members.record_failure(C, ReportFailure::Other);
         members.tick(Millis::from_secs(4));
         assert_eq!(members.tick(Millis::from_secs(5)), BTreeSet::from([B.to_owned(), C.to_owned()]));
         members.record_success(C, NodeId(3), false);
@@ -263,7 +271,7 @@ mod tests {
         assert_eq!(state(&members, B), MemberState::Up);
         let states: Vec<_> = (0..5)
             .map(|_| {
-                members.record_failure(B, "deadline");
+                members.record_failure(B, ReportFailure::Other);
                 state(&members, B)
             })
             .collect();
@@ -277,16 +285,16 @@ mod tests {
     #[test]
     fn n317_a_refused_connection_is_down_at_once() {
         let mut members = members();
-        assert!(members.record_failure(B, "tcp connect: CONNECTION REFUSED (os error 111)"));
+        assert!(members.record_failure(B, ReportFailure::Refused));
         assert_eq!(state(&members, B), MemberState::Down);
-        assert!(!members.record_failure(B, "deadline"));
+        assert!(!members.record_failure(B, ReportFailure::Other));
         assert_eq!(state(&members, B), MemberState::Down);
     }
 
     #[test]
     fn n314_a_received_report_makes_the_sender_up_and_unknown_ones_are_ignored() {
         let mut members = members();
-        members.record_failure(B, "x");
+        members.record_failure(B, ReportFailure::Other);
         assert!(members.record_success(B, NodeId(2), false));
         assert_eq!((state(&members, B), members.peers()[B].failures), (MemberState::Up, 0));
         assert!(!members.record_success("10.0.0.9:8848", NodeId(9), false));
@@ -298,9 +306,9 @@ mod tests {
         let mut members = members();
         members.record_success(B, NodeId(2), false);
         members.record_success(C, NodeId(3), true);
-        members.record_failure(B, "x");
+        members.record_failure(B, ReportFailure::Other);
         assert_eq!(members.view().ring(NodeId(1)), [1, 2].map(NodeId).into());
-        members.record_failure(B, "connection refused");
+        members.record_failure(B, ReportFailure::Refused);
         members.record_success(C, NodeId(3), false);
         assert_eq!(members.view().ring(NodeId(1)), [1, 3].map(NodeId).into());
         members.set_withdrawn(C, true);

@@ -27,7 +27,7 @@ pub mod sole_voter;
 pub mod version;
 pub mod write_failure;
 
-pub use members::{MemberList, MemberState};
+pub use members::{MemberList, MemberState, ReportFailure};
 pub use message::DistroMessage;
 pub use owner::{MemberView, NodeId};
 pub use record::{PublicationKey, PublicationRecord, PublicationState, RemovalReason};

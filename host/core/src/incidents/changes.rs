@@ -4,11 +4,12 @@ use crate::access::{ResourceKind, ResourceRef};
 use crate::check_binding::BindingScope;
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
+use crate::scope::Scope;
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 const LOOK_BACK: Millis = Millis::from_secs(600);
@@ -73,9 +74,17 @@ pub struct ChangeHistory {
     pub changes: Vec<PrecedingChange>,
     /// The periods of which changes may be missing, each with its first and last time.
     pub gaps: Vec<(Millis, Millis)>,
+    /// The service clusters of each binding, by the name that its changes have.
+    pub(super) bindings: BTreeMap<String, Scope>,
 }
 
 impl ChangeHistory {
+    /// Returns an empty history that knows which services the changes of these bindings concern.
+    pub fn new<'a>(bindings: impl IntoIterator<Item = &'a BindingScope>) -> Self {
+        let bindings = bindings.into_iter().map(|scope| (scope.to_string(), scope.clusters())).collect();
+        Self { bindings, ..Self::default() }
+    }
+
     /// Returns the changes before any of the `failures` that may concern `services`, all of which the caller
     /// may read. The first failure may be unrelated to the others.
     pub fn before(
@@ -96,7 +105,9 @@ impl ChangeHistory {
                 }
                 ChangeKind::PluginChanged => is_readable(ResourceKind::Plugins),
                 // The readers of a service may list the bindings that cover it.
-                ChangeKind::BindingChanged => BindingScope::parse_clusters(name)
+                ChangeKind::BindingChanged => self
+                    .bindings
+                    .get(name)
                     .is_some_and(|scope| services.iter().any(|key| scope.covers_service(key))),
                 _ => services.contains(&ServiceKey::new(namespace, group, name)),
             }

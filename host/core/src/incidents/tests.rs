@@ -3,6 +3,7 @@
 use super::*;
 use crate::access::ResourceRef;
 use crate::audit::{AuditEntry, health_transition};
+use crate::check_binding::BindingScope;
 use crate::check_state::{Coverage, Newcomer};
 use crate::cluster::owner::mix;
 use crate::events::{HealthHistory, LOSS_LIFETIME, Reason, ServiceTracker, ServiceUpdate};
@@ -324,7 +325,16 @@ fn shared_configuration_claims_no_trait_and_follows_its_publish() {
             change(-1, ChangeKind::PluginChanged, "", "HTTP"),
         ];
         let expected = ChangeSearch { changes: changes[..2].to_vec(), count: 2, complete: true };
-        let mut history = ChangeHistory { changes, gaps: vec![(Millis(0), start.shifted(-800_000))] };
+        let covering = BindingScope {
+            service: "service-*".into(),
+            metadata: [("a".into(), "b".into())].into(),
+            ..BindingScope::of_namespace("prod")
+        };
+        let mut history = ChangeHistory {
+            changes,
+            gaps: vec![(Millis(0), start.shifted(-800_000))],
+            ..ChangeHistory::new([&covering, &BindingScope::of_namespace("sales")])
+        };
         let (incident, services) = group(&night.situation(), |_| true).incidents.remove(0);
         let may_read = |object: &ResourceRef<'_>| object.namespace == "prod";
         assert_eq!(history.before(incident.since..=incident.last_failure, &services, may_read), expected);
@@ -492,7 +502,7 @@ fn earlier_stray_failure_does_not_hide_a_publish() {
         host: None,
         author: None,
     };
-    let history = ChangeHistory { changes: vec![publish], gaps: vec![(at, at)] };
+    let history = ChangeHistory { changes: vec![publish], gaps: vec![(at, at)], ..ChangeHistory::default() };
     let (incident, services) = group(&night.situation(), |_| true).incidents.remove(0);
     let found = history.before(incident.since..=incident.last_failure, &services, |_| true);
     assert_eq!((incident.instances, found.count, found.complete), (4, 1, false));
@@ -517,7 +527,7 @@ fn changes_of_other_namespaces_and_services_are_not_listed() {
         change(999, ChangeKind::CheckChanged, "prod", "carts"),
     ];
     let expected = ChangeSearch { changes: changes[..3].to_vec(), count: 3, complete: true };
-    let history = ChangeHistory { changes, gaps: Vec::new() };
+    let history = ChangeHistory { changes, ..ChangeHistory::default() };
     let failures = Millis::from_secs(1_000)..=Millis::from_secs(1_020);
     let services = [ServiceKey::new("prod", "G", "orders")].into();
     assert_eq!(history.before(failures, &services, |_| true), expected);

@@ -8,7 +8,7 @@
 //! - An unusable or untrusted file is skipped. That is an error only if the settings name its plugin.
 
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
-use crate::plugins::{self, PluginComponent, PluginIdentity, PluginsError};
+use crate::plugins::{self, PluginComponent, PluginFileError, PluginIdentity, PluginsError};
 use crate::version_store::{PluginEntry, PluginStore};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::PluginDigests;
@@ -207,11 +207,11 @@ impl PluginSelection {
             let error = if plugins::is_reserved(&identity, settings) {
                 PluginsError::ReservedName { name: identity.1, path }
             } else if let Some(first) = files.get(&identity) {
-                PluginsError::DuplicateName {
+                PluginsError::File(PluginFileError::DuplicateName {
                     name: identity.1,
                     first: first.component.origin.clone(),
                     second: path,
-                }
+                })
             } else {
                 files.insert(identity, package);
                 continue;

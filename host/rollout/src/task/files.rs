@@ -4,7 +4,7 @@ use super::RolloutTask;
 use crate::RolloutError;
 use crate::file_transfer::fetch;
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
-use crate::plugins::{PluginIdentity, PluginsError};
+use crate::plugins::{PluginFileError, PluginIdentity};
 use muster_cluster::MemberLinks;
 use muster_core::rollout::PluginDigests;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl RolloutTask {
             if let Some(first) =
                 other.filter(|other| **other != package.digests()).and_then(|other| watcher.find(other))
             {
-                let error = PluginsError::DuplicateName { name: identity.1, first, second: path.clone() };
+                let error = PluginFileError::DuplicateName { name: identity.1, first, second: path.clone() };
                 watcher.skip(&path, &error);
                 continue;
             }

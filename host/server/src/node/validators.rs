@@ -92,7 +92,7 @@ impl ValidatorPlugins for NodeValidators {
                 calls.keep_findings(&version.descriptor(), input, &result);
             }
             // A finding names its plugin already.
-            result.map_err(|error| error.to_string().trim_start_matches(&format!("{plugin}: ")).to_owned())
+            result.map_err(|error| error.reason())
         })
     }
 }

@@ -6,6 +6,7 @@ use muster_base::clock::Clock;
 use muster_core::Millis;
 use muster_core::audit::{AuditEntry, AuditLogKind, ResourceChange};
 use muster_core::config::{ConfigKey, HistoryOp, HistoryRecord};
+use muster_core::health::CheckRules;
 use muster_core::incidents::{ChangeHistory, ChangeKind, PrecedingChange};
 use muster_protocols::http::error::ApiError;
 use muster_raft::{GetError, Store};
@@ -84,12 +85,18 @@ impl RecentChanges {
         }
     }
 
-    pub(crate) async fn history(&self, clock: &Clock) -> Result<Arc<ChangeHistory>, ApiError> {
+    /// `rules` also has the bindings that were removed, unless one had to make room for a new one.
+    pub(crate) async fn history(
+        &self,
+        clock: &Clock,
+        rules: &CheckRules,
+    ) -> Result<Arc<ChangeHistory>, ApiError> {
         let prepare = async {
             let records = self.read_records().await;
             let config_records = self.read_config_records().await;
+            let mut history =
+                ChangeHistory::new(rules.bindings().iter().map(|binding| &binding.stored.scope));
             Ok(move || {
-                let mut history = ChangeHistory::default();
                 match records {
                     Ok(records) => add_records(&mut history, &records),
                     Err(_) => history.gaps.push(ALL_TIME),

@@ -41,8 +41,12 @@ pub(crate) async fn examine(
 ) -> Result<ServiceFindings, ApiError> {
     let Aggregated { value: VisibleServices { mut summaries, grouping, lost, losses_known_since }, missing } =
         survey::services(call, AsOf::Survey).await?;
-    let changes =
-        if grouping.incidents.is_empty() { Arc::default() } else { changes.history(&call.app.clock).await? };
+    let rules = call.app.published().check_rules();
+    let changes = if grouping.incidents.is_empty() {
+        Arc::default()
+    } else {
+        changes.history(&call.app.clock, &rules).await?
+    };
     let has_all_changes = call.app.status.data_current.failure().is_none();
     let principal = call.principal.clone();
     let events = events.clone();

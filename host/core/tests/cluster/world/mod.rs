@@ -17,7 +17,7 @@ pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
 
 use invariants::assert_invariant;
-use muster_core::cluster::{DistroMessage, MemberList};
+use muster_core::cluster::{DistroMessage, MemberList, ReportFailure};
 use muster_core::events::{HealthHistory, ServiceTracker};
 use muster_core::naming::{Naming, ServiceSnapshot, Subscription, TargetId};
 use muster_core::plugin::Outcome;
@@ -147,7 +147,7 @@ enum Event {
         node: usize,
         to: usize,
         call: u64,
-        reason: &'static str,
+        reason: ReportFailure,
     },
     Http(usize),
     Connection(usize),

@@ -1,7 +1,7 @@
 //! The simulated network and its faults.
 
 use super::{Event, InjectedBug, Packet, REPORT_DEADLINE, World, address};
-use muster_core::cluster::{DistroMessage, NodeId};
+use muster_core::cluster::{DistroMessage, NodeId, ReportFailure};
 
 impl World {
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
@@ -44,7 +44,8 @@ impl World {
         sim_node.calls.insert(call);
         let starting = !sim_node.ready;
         let refused = self.nodes[to].is_none() && !self.is_cut(node, to);
-        let (delay, reason) = if refused { (1, "Connection refused") } else { (REPORT_DEADLINE, "deadline") };
+        let (delay, reason) =
+            if refused { (1, ReportFailure::Refused) } else { (REPORT_DEADLINE, ReportFailure::Other) };
         self.schedule(delay, Event::Deadline { node, to, call, reason });
         self.transmit(node, to, Packet::Report { starting, call });
     }
@@ -136,7 +137,7 @@ impl World {
         }
     }
 
-    pub(super) fn report_timed_out(&mut self, node: usize, to: usize, call: u64, reason: &'static str) {
+    pub(super) fn report_timed_out(&mut self, node: usize, to: usize, call: u64, reason: ReportFailure) {
         if let Some(sim_node) = &mut self.nodes[node]
             && sim_node.calls.remove(&call)
         {
