@@ -9,51 +9,77 @@ use muster_tests::login::{admin_password, nacos_secret, nacos_token, run_cli, st
 use muster_tests::udp::hosts;
 use muster_tests::wait::{ensure, now_ms};
 use muster_tests::{Config, Grpc, Node, Request, encode, eventually, never};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const CONFIG: &str = "dataId=app&group=DEFAULT_GROUP";
+const STATED_IP: &str = "192.0.2.1";
+const NO_LISTENER: &str = "matches no listener";
 
 fn connect(node: &Node, stated_ip: &str) -> Grpc {
     Grpc::connect(node.grpc()).set_up_as(stated_ip, SETUP)
 }
 
+fn formal_config() -> Value {
+    json!({"dataId": "app", "group": "DEFAULT_GROUP", "content": "formal"})
+}
+
+/// Publishes the configuration with the content `formal`, and returns the address that its history has.
+fn publish(node: &Node, client: &Grpc) -> Value {
+    client.call("ConfigPublishRequest", &formal_config().to_string()).ok("ConfigPublishResponse");
+    node.get(format!("/nacos/v1/cs/configs?show=all&{CONFIG}")).json()["createIp"].clone()
+}
+
+fn read(client: &Grpc) -> Value {
+    client.call("ConfigQueryRequest", &formal_config().to_string()).json["content"].clone()
+}
+
+/// Lets `client` listen, and releases the content `beta` to [`STATED_IP`].
+/// Returns the output of that command, and of `explain`.
+fn release_beta(node: &Node, client: &Grpc) -> [String; 2] {
+    let listen = json!({"listen": true, "configListenContexts": [formal_config()]});
+    client.call("ConfigBatchListenRequest", &listen.to_string()).ok("ConfigChangeBatchListenResponse");
+    let file = node.directory().join("beta");
+    std::fs::write(&file, "beta").expect("written");
+    let path = file.to_str().expect("UTF-8");
+    let published = run_cli(node, &["config", "set", "app", path, "--for-ips", STATED_IP]);
+    [published, run_cli(node, &["explain", "config", "app"])]
+}
+
+/// Subscribes, and returns the client's address in the list of subscribers and in its details.
+fn subscriber_addresses(node: &Node, client: &Grpc) -> [Value; 2] {
+    grpc_subscribe(client, "orders");
+    let subscribers = node.get("/nacos/v3/admin/muster/services/subscribers?serviceName=orders").data();
+    let subscriber = &subscribers["subscribers"][0];
+    let id = subscriber["clientId"].as_str().expect("an id");
+    let detail = node.get(format!("/nacos/v2/ns/client?clientId={id}")).data();
+    [subscriber["ip"].clone(), detail["clientIp"].clone()]
+}
+
 #[test]
 fn betas_and_lists_use_the_stated_address_and_the_history_does_not() {
-    for (proxies, address, content) in
-        [(r#"["loopback"]"#, "192.0.2.1", "beta"), ("[]", "127.0.0.1", "formal")]
-    {
-        let node = Node::with(Config::new().set("http", "proxies", proxies));
-        let (client, other) = (connect(&node, "192.0.2.1"), connect(&node, "no address"));
-        let key = json!({"dataId": "app", "group": "DEFAULT_GROUP", "content": "formal"});
-        client.call("ConfigPublishRequest", &key.to_string()).ok("ConfigPublishResponse");
-        assert_eq!(
-            node.get(format!("/nacos/v1/cs/configs?show=all&{CONFIG}")).json()["createIp"],
-            "127.0.0.1"
-        );
+    let node = Node::with(Config::new().set("http", "proxies", r#"["loopback"]"#));
+    let client = connect(&node, STATED_IP);
+    assert_eq!(publish(&node, &client), "127.0.0.1");
 
-        let listen = json!({"listen": true, "configListenContexts": [key]});
-        client.call("ConfigBatchListenRequest", &listen.to_string()).ok("ConfigChangeBatchListenResponse");
-        let file = node.directory().join("beta");
-        std::fs::write(&file, "beta").expect("written");
-        let path = file.to_str().expect("UTF-8");
-        let published = run_cli(&node, &["config", "set", "app", path, "--for-ips", "192.0.2.1"]);
-        let explained = run_cli(&node, &["explain", "config", "app"]);
-        for output in [&published, &explained] {
-            assert_eq!(output.contains("matches no listener"), content == "formal", "{output}");
-        }
-        assert!(explained.contains(&format!("\n{address} ")), "{explained}");
-        let read =
-            |client: &Grpc| client.call("ConfigQueryRequest", &key.to_string()).json["content"].clone();
-        assert_eq!([read(&client), read(&other)], [content, "formal"]);
+    let [published, explained] = release_beta(&node, &client);
+    assert!(!published.contains(NO_LISTENER) && !explained.contains(NO_LISTENER), "{published}{explained}");
+    assert!(explained.contains(&format!("\n{STATED_IP} ")), "{explained}");
+    assert_eq!([read(&client), read(&connect(&node, "no address"))], ["beta", "formal"]);
+    assert_eq!(subscriber_addresses(&node, &client), [STATED_IP; 2]);
+}
 
-        grpc_subscribe(&client, "orders");
-        let subscribers = node.get("/nacos/v3/admin/muster/services/subscribers?serviceName=orders").data();
-        let subscriber = &subscribers["subscribers"][0];
-        let id = subscriber["clientId"].as_str().expect("an id");
-        let detail = node.get(format!("/nacos/v2/ns/client?clientId={id}")).data();
-        assert_eq!([&subscriber["ip"], &detail["clientIp"]], [address; 2]);
-    }
+#[test]
+fn stated_address_is_ignored_without_a_trusted_proxy() {
+    let node = Node::with(Config::new().set("http", "proxies", "[]"));
+    let client = connect(&node, STATED_IP);
+    assert_eq!(publish(&node, &client), "127.0.0.1");
+
+    let [published, explained] = release_beta(&node, &client);
+    assert!(published.contains(NO_LISTENER) && explained.contains(NO_LISTENER), "{published}{explained}");
+    assert!(explained.contains("\n127.0.0.1 "), "{explained}");
+    assert_eq!([read(&client), read(&connect(&node, "no address"))], ["formal"; 2]);
+    assert_eq!(subscriber_addresses(&node, &client), ["127.0.0.1"; 2]);
 }
 
 #[test]
