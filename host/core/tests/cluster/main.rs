@@ -10,6 +10,7 @@
 
 mod injections;
 mod pair;
+mod primaries;
 mod recovery;
 mod replay;
 mod scripted;

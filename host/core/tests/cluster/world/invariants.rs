@@ -57,6 +57,9 @@ invariants! {
     SteadyInstanceCausesNoWrites,
     AbsenceRevivesNothing,
     SubscriberHoldsCurrentList,
+    OnePrimary,
+    FormerPrimaryStaysOut,
+    WritersFollowAPromotion,
 }
 
 impl Invariant {
@@ -110,6 +113,9 @@ impl Invariant {
             Self::AbsenceRevivesNothing => "reference/members.md: after a long absence",
             Self::ServiceIsDownUntilOneWorks => "reference/instances.md: service states",
             Self::SubscriberHoldsCurrentList => "reference/pushes.md",
+            Self::OnePrimary | Self::FormerPrimaryStaysOut | Self::WritersFollowAPromotion => {
+                "reference/databases.md: the recorded primary"
+            }
             Self::RecoveryNeedsAPass => "reference/events.md: service.up",
         }
     }

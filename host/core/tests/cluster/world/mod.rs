@@ -2,7 +2,9 @@
 
 mod absence;
 mod clients;
+mod databases;
 mod exemptions;
+mod failovers;
 mod fleet;
 mod fleet_invariants;
 mod invariants;
@@ -11,8 +13,10 @@ mod nodes;
 mod providers;
 mod subscribers;
 mod targets;
+mod writers;
 
 pub(crate) use absence::Absence;
+pub(crate) use databases::Server;
 pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
 
@@ -126,6 +130,10 @@ pub(crate) enum InjectedBug {
     DropsRetries,
     /// The naming state does not learn that a service has a push filter.
     HidesTheFilter,
+    /// Each member infers the primary from its own list, as during an upgrade.
+    InfersThePrimary,
+    /// No result of a probe is stored once the first primary has gone.
+    DropsPromotions,
     /// The state of a service is that of an earlier list.
     KeepsAnOldState,
 }
@@ -153,6 +161,7 @@ enum Event {
     Connection(usize),
     Provider(usize),
     Fleet,
+    Database(databases::DatabaseEvent),
     Subscriber(usize),
     PushTimeout(usize, Arc<Subscription>),
     Beat(usize),
@@ -240,6 +249,7 @@ pub(crate) struct World {
     grpc: Vec<GrpcClient>,
     providers: Vec<providers::Provider>,
     fleet: fleet::Fleet,
+    databases: databases::Databases,
     subscribers: subscribers::Subscribers,
     absence: absence::AbsenceState,
     calls: u64,
@@ -284,6 +294,7 @@ impl World {
             grpc: Vec::new(),
             providers: Vec::new(),
             fleet: fleet::Fleet::default(),
+            databases: databases::Databases::default(),
             subscribers: subscribers::Subscribers::default(),
             absence: absence::AbsenceState::default(),
             calls: 0,
@@ -421,6 +432,7 @@ impl World {
             Event::Connection(client) => self.connection(client),
             Event::Provider(index) => self.provide(index),
             Event::Fleet => self.run_fleet(),
+            Event::Database(event) => self.handle_database_event(event),
             Event::Subscriber(index) => self.run_subscriber(index),
             Event::PushTimeout(node, to) => self.retry_push(node, &to),
             Event::Beat(client) => {

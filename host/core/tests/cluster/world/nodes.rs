@@ -38,6 +38,9 @@ impl World {
             calls: BTreeSet::new(),
         };
         self.nodes[node] = Some(fresh);
+        if self.has_databases() {
+            self.review_fitness(node);
+        }
         self.replay_log(node);
         // Like a real node: contact every member once, then load.
         for to in (0..self.plan.nodes).filter(|to| *to != node) {
@@ -93,6 +96,7 @@ impl World {
             self.execute(node, effect);
         }
         self.assert_providers_listed(node);
+        self.observe_writers_at(node);
         Some(result)
     }
 

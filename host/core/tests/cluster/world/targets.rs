@@ -153,6 +153,9 @@ impl World {
 
     /// Returns a node's verdict on a target, with the injected faults.
     fn probe_outcome(&mut self, node: usize, job: &ProbeJob, address: &str) -> Outcome {
+        if self.has_databases() {
+            return self.verdict_of(job.target.port).outcome;
+        }
         let blind = self.plan.blind && self.is_fault_period() && node == 0;
         if address.starts_with(FLEET_IP) && !blind {
             return self.probe_process(job);
@@ -228,6 +231,10 @@ impl World {
 
     pub(super) fn execute_check_effect(&mut self, node: usize, effect: &Effect) {
         match effect {
+            Effect::Probe(job) if self.has_databases() => self.probe_database(node, job),
+            Effect::Propose { command, .. } if self.has_databases() => {
+                self.propose_for_database(node, command)
+            }
             Effect::Probe(job) => self.probe(node, job),
             Effect::RequestOpinions { job, members } => self.request_opinions(node, job, members),
             Effect::Propose { command, .. } => self.proposed(node, command),

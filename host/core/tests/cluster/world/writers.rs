@@ -1,0 +1,143 @@
+//! The servers that writers get, judged by the lists and the true states of the servers alone.
+
+use super::World;
+use super::databases::{MAX_WRITE_DELAY, Server, orders_db};
+use super::invariants::{Invariant, assert_invariant};
+use muster_core::naming::InstanceQuery;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum time from the start of a probe until the lists follow it.
+const REPORT_DELAY: u64 = MAX_WRITE_DELAY + 2_000;
+/// The time for which the recorded server may be a replica and still get the writers back.
+const DEMOTION_GRACE: u64 = 60_000;
+/// Time after the last fault within which every member lists the new primary.
+const FOLLOWS_WITHIN: u64 = 30_000;
+
+/// The server that the member with the newest data has last listed.
+#[derive(Clone, Copy)]
+struct Latest {
+    port: u16,
+    /// When it was first listed.
+    since: u64,
+    /// The number of log entries that the member had.
+    applied: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Writers {
+    latest: Option<Latest>,
+    /// When each server was last listed with all entries applied.
+    listed_at: BTreeMap<u16, u64>,
+    writable_at: BTreeMap<u16, u64>,
+    read_only_at: BTreeMap<u16, u64>,
+    /// The servers that an operator has chosen, and that have yet to be listed.
+    pub(super) chosen: BTreeSet<u16>,
+    /// The servers that were listed together when the service declared a single primary.
+    pub(super) inherited: BTreeSet<u16>,
+    /// The lists of each member since the last look, without repetitions.
+    history: BTreeMap<usize, Vec<Vec<u16>>>,
+}
+
+impl Writers {
+    /// Returns whether a server may take the writers from `latest`.
+    fn may_succeed(&self, now: u64, port: u16, latest: Latest) -> bool {
+        let Some(lost_at) = self.listed_at.get(&port) else { return true };
+        let was_replica = self.read_only_at.get(&port).is_some_and(|at| at + REPORT_DELAY >= *lost_at);
+        // A server may have taken the record, and been demoted before any member listed it.
+        let has_abdicated = |(other, writable_at): (&u16, &u64)| {
+            *other != port
+                && writable_at + REPORT_DELAY >= latest.since
+                && writable_at + DEMOTION_GRACE <= now
+                && self.read_only_at.get(other) > Some(writable_at)
+        };
+        was_replica || self.writable_at.iter().any(has_abdicated) || self.chosen.contains(&port)
+    }
+}
+
+impl World {
+    /// Returns the ports that a writer gets from a member, or `None` if that is not current.
+    pub(crate) fn writers_at(&self, node: usize) -> Option<Vec<u16>> {
+        self.fitness_of(node).filter(|fitness| fitness.is_current())?;
+        let snapshot = self.nodes[node].as_ref()?.published.get(&orders_db())?;
+        let found = snapshot.select(&InstanceQuery { enabled_only: true, ..InstanceQuery::default() });
+        let listed = found.instances.iter().filter(|one| {
+            let is_primary = one.metadata.get("muster.fact.role") == Some("primary");
+            one.is_shown_healthy(found.protected) && (is_primary || !self.databases.passes_replicas)
+        });
+        Some(listed.map(|one| one.port).collect())
+    }
+
+    /// Records the states of the servers, and judges the list of each member.
+    pub(super) fn observe_writers(&mut self) {
+        let writers = &mut self.databases.writers;
+        for (port, state) in &self.databases.servers {
+            match state {
+                Server::Writable => writers.writable_at.insert(*port, self.now),
+                Server::ReadOnly => writers.read_only_at.insert(*port, self.now),
+                Server::Stopped | Server::Frozen | Server::Locked => None,
+            };
+        }
+        (0..self.plan.nodes).for_each(|node| self.observe_writers_at(node));
+    }
+
+    pub(super) fn observe_writers_at(&mut self, node: usize) {
+        let Some(ports) = self.writers_at(node) else { return };
+        let now = self.now;
+        let applied = self.durable.applied[&node];
+        let has_applied_all = self.has_applied_all(node);
+        let writers = &mut self.databases.writers;
+        let history = writers.history.entry(node).or_default();
+        if history.last() != Some(&ports) {
+            history.push(ports.clone());
+        }
+        let is_inherited = ports.iter().all(|port| writers.inherited.contains(port));
+        assert_invariant(Invariant::OnePrimary, ports.len() <= 1 || is_inherited, || {
+            format!("node {node} lists {ports:?} at {now}")
+        });
+        // A member that has yet to learn of a failover cannot follow it.
+        let is_newest = writers.latest.is_none_or(|latest| applied >= latest.applied);
+        let ([port], true) = (&ports[..], is_newest) else { return };
+        let port = *port;
+        let mut since = now;
+        match writers.latest {
+            Some(latest) if latest.port == port => since = latest.since,
+            Some(latest) => {
+                assert_invariant(
+                    Invariant::FormerPrimaryStaysOut,
+                    writers.may_succeed(now, port, latest),
+                    || format!("node {node} lists {port} again at {now}, after {}", latest.port),
+                );
+                writers.chosen.remove(&port);
+            }
+            None => {}
+        }
+        writers.latest = Some(Latest { port, since, applied });
+        if has_applied_all || since == now {
+            writers.listed_at.insert(port, now);
+        }
+    }
+
+    /// Ends all faults, and asserts that every member then lists this server.
+    pub(crate) fn assert_writers_follow(&mut self, port: u16) {
+        self.end_faults();
+        self.wait(FOLLOWS_WITHIN);
+        for node in 0..self.plan.nodes {
+            let ports = self.writers_at(node);
+            assert_invariant(Invariant::WritersFollowAPromotion, ports == Some(vec![port]), || {
+                format!("node {node} lists {ports:?} instead of {port} at {}", self.now)
+            });
+        }
+    }
+
+    /// Returns the lists that each member has had since the last call, beginning with the one at that time.
+    pub(crate) fn take_writers(&mut self) -> BTreeMap<usize, Vec<Vec<u16>>> {
+        let history = std::mem::take(&mut self.databases.writers.history);
+        self.observe_writers();
+        history
+    }
+
+    /// Allows these servers to be listed together.
+    pub(crate) fn expect_inherited(&mut self, ports: &[u16]) {
+        self.databases.writers.inherited = ports.iter().copied().collect();
+    }
+}
