@@ -80,6 +80,8 @@ pub(crate) struct Coverage {
     /// Changes whenever earlier verdicts say nothing about the check.
     pub revision: ArcStr,
     pub readiness: bool,
+    /// Whether lists omit the instance while it fails.
+    pub hides_failures: bool,
     /// Whether the service declares that it has one primary.
     pub single_primary: bool,
     /// The binding's default for the service; 0 if it has none.
@@ -117,11 +119,18 @@ pub(crate) struct LocalDetails {
     pub has_failed: bool,
     /// Whether it would be unhealthy even without that failure.
     pub is_reported_down: bool,
+    /// Whether the record of its service's primary has no role for a listed instance.
+    pub is_role_unknown: bool,
 }
 
 impl LocalDetails {
-    pub(crate) const NONE: Self =
-        Self { coverage: None, presence: Presence::Live, has_failed: false, is_reported_down: false };
+    pub(crate) const NONE: Self = Self {
+        coverage: None,
+        presence: Presence::Live,
+        has_failed: false,
+        is_reported_down: false,
+        is_role_unknown: false,
+    };
 }
 
 /// The content of a [`CheckRecord`].
@@ -193,9 +202,10 @@ impl CheckDetails {
             && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness)
     }
 
-    /// Returns whether it has never passed in a service that has one primary, and so may be a replica.
+    /// Returns whether its service has one primary, and it may be a replica.
     pub(crate) fn awaits_role(&self) -> bool {
-        self.passed.is_empty() && self.local.coverage.as_ref().is_some_and(|coverage| coverage.single_primary)
+        let has_single_primary = self.local.coverage.as_ref().is_some_and(|coverage| coverage.single_primary);
+        self.local.is_role_unknown || (has_single_primary && self.passed.is_empty())
     }
 
     /// Returns whether it is a newcomer under `--readiness` that has failed a probe of its current check.

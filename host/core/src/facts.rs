@@ -25,6 +25,8 @@ pub const ROLE: &str = "role";
 pub const KEY_ROLE: &str = "muster.fact.role";
 /// The role of the instance that accepts writes.
 pub const PRIMARY: &str = "primary";
+/// The role that the bundled checks report for any other instance.
+pub const REPLICA: &str = "replica";
 /// The role of an instance that does not respond, and may return as a replica.
 pub const UNKNOWN_ROLE: &str = "unknown";
 

@@ -35,6 +35,7 @@ pub mod network;
 pub mod persist;
 pub mod plugin;
 pub mod plugin_failure;
+pub mod primary;
 pub mod roles;
 pub mod rollout;
 pub mod scope;

@@ -1,22 +1,56 @@
 //! The fact `role`, which tells the primary of a service from its replicas. The rules apply to any check that
 //! reports it.
 
-use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, ROLE};
-use crate::instance::Instance;
+use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, ROLE, UNKNOWN_ROLE};
+use crate::instance::{Instance, Metadata};
 use crate::plugin::{Outcome, Verdict};
+use serde::{Deserialize, Serialize};
 
 /// Ends of the codes of failures that are about replication, and not about the role.
 const REPLICATION_SUFFIXES: [&str; 2] = [".lag", ".link-down"];
 
-/// Code of the verdict that fails a primary because its service already has one.
+/// Code of the verdict that fails a writable server because it is not the primary of its service.
 pub const SECOND_PRIMARY: &str = "host.second-primary";
+
+/// Whether a server accepts writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// It accepts writes.
+    Primary,
+    /// It has any other role, whatever its check calls that.
+    Replica,
+}
+
+impl Role {
+    /// Case does not matter, as in the DNS name that selects a role.
+    fn parse(text: &str) -> Option<Self> {
+        (text != UNKNOWN_ROLE)
+            .then(|| if text.eq_ignore_ascii_case(PRIMARY) { Self::Primary } else { Self::Replica })
+    }
+
+    /// Returns the role that a conclusive verdict reports.
+    pub fn of(verdict: &Verdict) -> Option<Self> {
+        if is_second_primary(verdict) { Some(Self::Primary) } else { Self::parse(reported(verdict)?) }
+    }
+
+    /// Returns the role that is published in an instance's metadata.
+    pub fn published(metadata: &Metadata) -> Option<Self> {
+        Self::parse(metadata.get(KEY_ROLE)?)
+    }
+
+    /// Returns the role in which an instance with this metadata has failed.
+    pub fn rejected(metadata: &Metadata) -> Option<Self> {
+        Self::parse(metadata.get(KEY_REJECTED_ROLE)?)
+    }
+}
 
 /// Returns whether a verdict has the code [`SECOND_PRIMARY`].
 pub fn is_second_primary(verdict: &Verdict) -> bool {
     verdict.code == SECOND_PRIMARY
 }
 
-/// Returns the role that a conclusive verdict reports.
+/// Returns the role that a conclusive verdict reports, in the words of its check.
 pub fn reported(verdict: &Verdict) -> Option<&str> {
     facts::value(&verdict.facts, ROLE).filter(|_| verdict.outcome != Outcome::Inconclusive)
 }
@@ -29,16 +63,11 @@ pub fn rejected(verdict: &Verdict) -> Option<&str> {
 }
 
 /// Returns whether clients get an instance as a primary, even if its check has stopped giving verdicts.
-pub fn is_listed_primary(instance: &Instance) -> bool {
-    instance.enabled && instance.healthy && instance.metadata.get(KEY_ROLE) == Some(PRIMARY)
+pub(crate) fn is_listed_primary(instance: &Instance) -> bool {
+    instance.enabled && instance.healthy && Role::published(&instance.metadata) == Some(Role::Primary)
 }
 
 /// Returns whether a listed instance is a primary that clients may use, and that its check confirms.
-pub fn is_confirmed_primary(instance: &Instance) -> bool {
+pub(crate) fn is_confirmed_primary(instance: &Instance) -> bool {
     is_listed_primary(instance) && instance.metadata.get(KEY_STALE).is_none()
-}
-
-/// Returns whether a listed instance acts as a primary, but has failed its check.
-pub fn is_rejected_primary(instance: &Instance) -> bool {
-    instance.enabled && !instance.healthy && instance.metadata.get(KEY_REJECTED_ROLE) == Some(PRIMARY)
 }

@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &[];
+const NEWEST_COMMANDS: &[&str] = &["Primary"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -226,6 +226,17 @@ mod tests {
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_recorded_primary_needs_an_upgraded_cluster() {
+        let service = muster_core::ServiceKey::new("", "", "orders-db");
+        let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
+        let command = Command::Primary { service, op, at: muster_core::Millis(1) };
+        let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
+        for command in [command, Command::Audited(Box::new(audited))] {
+            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }
 

@@ -58,7 +58,7 @@ impl ListBuilder {
     /// Returns [`NotCurrent`] otherwise.
     pub fn ensure_current(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
         let Some(reason) = self.status.data_current.failure() else { return Ok(()) };
-        let is_live = self.published.get(key).is_some_and(|found| found.snapshot.has_ephemeral_instances());
+        let is_live = self.published.get(key).is_some_and(|found| found.snapshot.needs_no_durable_data());
         if self.status.fitness().serves_list(is_live) { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 

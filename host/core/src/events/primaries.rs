@@ -4,10 +4,10 @@ use super::event::{Event, Subject};
 use super::kind::EventKind;
 use super::reasons::Reason;
 use super::track::Counts;
-use crate::facts::KEY_ROLE;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::naming::ServiceSnapshot;
+use crate::roles::Role;
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -50,6 +50,6 @@ impl PrimaryTracker {
 /// Returns whether a newly declared service may lack a primary only because it is still being set up.
 fn awaits_first_checks(snapshot: &ServiceSnapshot) -> bool {
     let is_unchecked =
-        |instance: &Arc<Instance>| instance.healthy && instance.metadata.get(KEY_ROLE).is_none();
+        |instance: &Arc<Instance>| instance.healthy && Role::published(&instance.metadata).is_none();
     snapshot.instances.is_empty() || snapshot.instances.iter().any(is_unchecked)
 }

@@ -204,6 +204,7 @@ impl Night {
                     check.newcomer =
                         Some(Newcomer { revision: "a".into(), readiness: false, has_failed: false });
                     check.local.coverage = Some(Coverage {
+                        hides_failures: true,
                         revision: "a".into(),
                         readiness: false,
                         single_primary: false,

@@ -55,6 +55,11 @@ impl Naming {
                 let row = if let Some(Row::CheckBinding(row)) = row { Some(*row) } else { None };
                 self.checks.replace_binding(now, &mut self.registry, &id, row);
             }
+            (RowKey::Primary(service), row) => {
+                let record = if let Some(Row::Primary(record)) = row { Some(*record) } else { None };
+                self.checks.follow_primary(now, self.registry.view(&service), record);
+                self.mark_changed(&service);
+            }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // The rows of plugins and labels are never removed, and the others do not concern naming.
             _ => {}

@@ -52,6 +52,7 @@ pub use reports::causes::{CauseKind, InstanceCause};
 pub use reports::census::{ClientUsage, SubscribedApplications};
 pub use reports::comparison::{BindingCoverage, CoveredInstance};
 pub use reports::drain::UnfitReplacements;
+pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress};
 pub use reports::registrations::{RegisteredService, Registrations};
 pub use reports::summary::{HealthSummary, ServiceStatus};
 pub use reports::view::{HealthExplanation, PublisherView};
@@ -67,7 +68,7 @@ use crate::scope::Scope;
 use crate::switches::Switches;
 use crate::time::Millis;
 use crate::wheel::TimerWheel;
-use checks::HealthChecks;
+use checks::{HealthChecks, RegistryKnowledge};
 use clients::pushes::RecentSubscriptions;
 use distro::Distro;
 use lists::push::PushScheduler;
@@ -223,9 +224,16 @@ impl Naming {
         self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
         let snapshot = self.registry.list(service, self.checks.masks(service)).map(|instances| {
+            let instances = match self.checks.primary_rules(service) {
+                Some(rules) => rules.apply_to_all(&instances),
+                None => instances,
+            };
             let notes = self.checks.notes(service);
             self.registry.snapshot(service, instances, notes, self.revision)
         });
+        if snapshot.as_ref().is_some_and(|snapshot| snapshot.metadata.is_some()) {
+            self.checks.follow_list(self.registry.view(service));
+        }
         match overlay_presence {
             Some(overlay_presence) => self.track_orphan_overlays(now, service, overlay_presence),
             None => self.find_orphan_overlays(now, service),
@@ -244,6 +252,9 @@ impl Naming {
         self.push_due(now);
         self.suspect_replaced(now);
         self.checks.withdraw_leftovers(&self.registry, self.is_loaded());
+        let absence_expiry = (!self.is_in_restart_hold(now)).then_some(self.options.metadata_expiry);
+        let known = RegistryKnowledge { is_loaded: self.is_loaded(), absence_expiry };
+        self.checks.review_primaries(now, &self.registry, known);
         self.checks.take_effects(&mut self.effects);
         self.sync(now);
         std::mem::take(&mut self.effects)

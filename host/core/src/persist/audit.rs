@@ -148,6 +148,7 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
             Some(Row::CheckBinding(new)) => format!("check binding {}", new.scope),
             _ => return None,
         },
+        RowKey::Primary(service) => format!("primary of service {service}"),
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
@@ -198,6 +199,11 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             ..service.clone()
         })),
         Some(Row::CheckBinding(binding)) => serde_json::to_string(&json!({ "CheckBinding": binding.check })),
+        // The standings of the other servers follow from probes.
+        Some(Row::Primary(record)) => {
+            let server = record.primary().map(|primary| &primary.server);
+            serde_json::to_string(&json!({ "Primary": { "server": server } }))
+        }
         Some(Row::ProposedChange(proposal)) => {
             // The edits have digests of contents that may become secrets.
             let edits: Vec<_> = proposal.keys().map(ToString::to_string).collect();

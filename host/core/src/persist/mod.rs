@@ -18,6 +18,7 @@ mod migration;
 mod naming;
 pub mod outcome;
 mod pieces;
+mod primary;
 mod proposal;
 mod reseal;
 mod slot;
@@ -43,6 +44,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
+use crate::primary::{PrimaryOp, PrimaryRecord};
 use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
@@ -119,6 +121,8 @@ pub enum RowKey {
     ImportMark(ServiceKey, String),
     /// A check binding, by [`BindingScope::id`].
     CheckBinding(String),
+    /// The recorded primary of a service.
+    Primary(ServiceKey),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -150,6 +154,7 @@ impl RowKey {
             | Self::Instance(..)
             | Self::Overlay(..)
             | Self::CheckBinding(_)
+            | Self::Primary(_)
             | Self::Plugin(..) => RowFamily::Naming,
             Self::Config(_)
             | Self::ConfigContent(..)
@@ -236,6 +241,8 @@ pub enum Row {
     ImportMark,
     /// In [`RowKey::CheckBinding`].
     CheckBinding(Box<StoredBinding>),
+    /// In [`RowKey::Primary`].
+    Primary(Box<PrimaryRecord>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -501,6 +508,15 @@ pub enum Command {
         /// The operation.
         op: Box<VersionOp>,
     },
+    /// Creates or changes the record of a service's primary.
+    Primary {
+        /// The service.
+        service: ServiceKey,
+        /// The operation.
+        op: PrimaryOp,
+        /// Time since the Unix epoch. It is only shown, and decides nothing.
+        at: Millis,
+    },
 }
 
 /// The command level of this release.
@@ -631,6 +647,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::BindCheck { scope, check, evict } => {
             checks::bind(rows, scope, check.as_deref(), evict.as_deref())?
         }
+        Command::Primary { service, op, at } => return primary::run(rows, service, op, *at),
         Command::SetFacts { service, facts } => naming::set_facts(rows, service, facts)?,
         Command::SetOverlay { service, metadata_id, overlay } => {
             naming::set_overlay(rows, (service, metadata_id), overlay.as_ref())?

@@ -1,9 +1,10 @@
 //! Applies commands to services, instances, switches, plugins and labels.
 
 use super::{
-    HealthTransition, Labels, MAX_LABELLED_NETWORKS, MetadataEdit, Reply, Row, RowChange, RowKey, Rows, put,
-    remove,
+    HealthTransition, Labels, MAX_LABELLED_NETWORKS, MetadataEdit, Reply, Row, RowChange, RowKey, Rows,
+    primary, put, remove,
 };
+use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::{Metadata, Overlay};
 use crate::plugin::PluginKind;
@@ -34,7 +35,11 @@ pub(super) fn update_service<R: Rows>(
     row.protect_threshold = protect_threshold;
     row.metadata.clone_from(metadata);
     row.selector.clone_from(selector);
-    Ok(vec![put(RowKey::Service(service.clone()), Row::Service(row))])
+    let mut changes = vec![put(RowKey::Service(service.clone()), Row::Service(row))];
+    if !facts::declares_single_primary(metadata) {
+        changes.extend(primary::removal(rows, service)?);
+    }
+    Ok(changes)
 }
 
 pub(super) fn delete_service<R: Rows>(
@@ -46,7 +51,8 @@ pub(super) fn delete_service<R: Rows>(
     }
     let key = RowKey::Service(service.clone());
     let row = rows.get(&key)?.map(|_| key);
-    Ok((Reply::Done, row.into_iter().chain(rows.overlays_of(service)?).map(remove).collect()))
+    let removals = row.into_iter().chain(rows.overlays_of(service)?).map(remove);
+    Ok((Reply::Done, removals.chain(primary::removal(rows, service)?).collect()))
 }
 
 pub(super) fn remove_cluster<R: Rows>(

@@ -86,6 +86,13 @@ outcomes! {
         /// The network has no labels to remove.
         Missing,
     }
+    /// The result of choosing the primary of a service.
+    ChoosePrimaryOutcome {
+        /// The service has no record of its primary.
+        Missing,
+        /// The server was not last seen as an enabled primary.
+        Conflict,
+    }
     /// The result of changing a migration.
     MigrationOutcome {
         /// No migration is in progress.

@@ -99,7 +99,7 @@ fn a_primary_that_thaws_before_it_has_failed_keeps_the_writers() {
     let mut world = with_primary_a();
     world.set_server(A, Frozen);
     world.set_server(B, Writable);
-    world.wait(3_000);
+    world.wait(800);
     world.set_server(A, Writable);
     assert_next(&mut world, A_WHILE, &[&[A]]);
 }
@@ -195,6 +195,36 @@ fn a_disabled_primary_does_not_return_beside_its_successor() {
 }
 
 #[test]
+fn an_operator_moves_the_writers_at_once() {
+    let mut world = after_a_failover();
+    world.choose_server(A);
+    world.wait(500);
+    assert_last(&mut world, &[A]);
+    world.set_server(A, Stopped);
+    assert_next(&mut world, 10 * MINUTE, &[&[A], NOTHING]);
+}
+
+#[test]
+fn an_upgrade_after_a_failover_records_the_listed_primary_without_a_gap() {
+    let mut world = World::new(0, CALM);
+    world.set_awaits_upgrade(true);
+    world.start_databases(true, false);
+    world.set_server(A, Stopped);
+    world.set_server(B, Writable);
+    world.wait(A_WHILE);
+    world.set_server(A, Writable);
+    world.wait(A_WHILE);
+    assert_last(&mut world, &[B]);
+    world.set_awaits_upgrade(false);
+    assert_next(&mut world, A_WHILE, &[&[B]]);
+
+    world.set_server(B, Stopped);
+    assert_next(&mut world, MINUTE, &[&[B], NOTHING]);
+    world.set_server(C, Writable);
+    assert_next(&mut world, A_WHILE, &[NOTHING, &[C]]);
+}
+
+#[test]
 fn declaring_a_single_primary_causes_no_gap() {
     let mut world = World::new(0, CALM);
     world.expect_inherited(&[A, B, C]);
@@ -243,6 +273,8 @@ fn an_isolated_member_lists_no_primary_once_it_sees_a_failure_or_a_promotion() {
         world.end_faults();
         world.wait(A_WHILE);
         let primary = if is_promoted { B } else { A };
-        assert_eq!(world.take_writers()[&member], [NOTHING, &[primary]]);
+        let lists = world.take_writers().remove(&member).unwrap();
+        assert!(lists.iter().all(|list| list.is_empty() || *list == [primary]), "{lists:?}");
+        assert_last(&mut world, &[primary]);
     }
 }

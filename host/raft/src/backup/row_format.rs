@@ -78,6 +78,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::ProposedChange(id) => (PROPOSED_CHANGE, RowOwner::Nothing, Some(id.into())),
         RowKey::WaitingChanges(config) => (WAITING_CHANGES, RowOwner::Config(config), None),
         RowKey::CheckBinding(id) => (CHECK_BINDING, RowOwner::Nothing, Some(id.into())),
+        RowKey::Primary(service) => (PRIMARY, RowOwner::Service(service), None),
         RowKey::ItemBase(name) => (ITEM_BASE, RowOwner::Nothing, Some(name.into())),
         RowKey::ImportMark(service, address) => {
             (IMPORT_MARK, RowOwner::Service(service), Some(address.into()))
@@ -113,6 +114,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::ProposedChange(value) => serde_json::value::to_raw_value(value),
         Row::WaitingChanges(value) => serde_json::value::to_raw_value(value),
         Row::CheckBinding(value) => serde_json::value::to_raw_value(value),
+        Row::Primary(value) => serde_json::value::to_raw_value(value),
         Row::ImportMark => serde_json::value::to_raw_value(&true),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
@@ -162,6 +164,7 @@ const WAITING_CHANGES: &str = "waiting-changes";
 const ITEM_BASE: &str = "migration-item";
 const IMPORT_MARK: &str = "import-mark";
 const CHECK_BINDING: &str = "check-binding";
+const PRIMARY: &str = "primary";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -240,6 +243,7 @@ impl ParsedLine<'_> {
             WAITING_CHANGES => (RowKey::WaitingChanges(self.config()?), Row::WaitingChanges(self.value()?)),
             ITEM_BASE => (RowKey::ItemBase(self.id()?), Row::ItemBase(self.value()?)),
             CHECK_BINDING => (RowKey::CheckBinding(self.id()?), Row::CheckBinding(self.value()?)),
+            PRIMARY => (RowKey::Primary(self.service()?), Row::Primary(self.value()?)),
             IMPORT_MARK => (RowKey::ImportMark(self.service()?, self.id()?), Row::ImportMark),
             kind => {
                 let known = PluginKind::from_world(kind);

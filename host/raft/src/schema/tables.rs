@@ -30,8 +30,8 @@ use std::ops::{Range, RangeFrom};
 /// the history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported
 /// instances. Format 6 added check bindings, and the previous checks of services. Format 7 added roles
 /// without users, the check records of persistent instances, and more options of bindings. Format 8 added the
-/// remembered versions of plugins, and their command.
-pub(crate) const FORMAT: u32 = 8;
+/// remembered versions of plugins, and their command. Format 9 added the recorded primaries of services.
+pub(crate) const FORMAT: u32 = 9;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
@@ -114,6 +114,7 @@ const WAITING_CHANGES: u8 = 25;
 const ITEM_BASE: u8 = 26;
 const IMPORT_MARK: u8 = 27;
 const CHECK_BINDING: u8 = 28;
+const PRIMARY: u8 = 29;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -168,6 +169,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::WaitingChanges(config) => config_key(WAITING_CHANGES, config),
         RowKey::ItemBase(name) => with_part(vec![ITEM_BASE], name),
         RowKey::CheckBinding(id) => with_part(vec![CHECK_BINDING], id),
+        RowKey::Primary(service) => service_key(PRIMARY, service),
         RowKey::ImportMark(service, address) => with_part(service_key(IMPORT_MARK, service), address),
     }
 }
@@ -221,7 +223,7 @@ pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>>
     prefix_range(namespace.into_iter().fold(vec![HISTORY], with_part))
 }
 
-/// Returns the first key after the rows of the naming state, apart from [`check_bindings`].
+/// Returns the first key after the rows of the naming state, apart from [`check_bindings`] and [`primaries`].
 pub(crate) const fn naming_end() -> &'static [u8] {
     &[CONFIG]
 }
@@ -231,6 +233,11 @@ pub(crate) fn check_bindings() -> Range<Vec<u8>> {
     vec![CHECK_BINDING]..vec![CHECK_BINDING + 1]
 }
 
+/// Returns the key range of all recorded primaries.
+pub(crate) fn primaries() -> Range<Vec<u8>> {
+    vec![PRIMARY]..vec![PRIMARY + 1]
+}
+
 /// Returns the key range of all instances.
 pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
@@ -238,7 +245,7 @@ pub(crate) fn instances() -> Range<Vec<u8>> {
 
 /// Returns the keys that the previous release does not know.
 pub(crate) fn newest_keys() -> RangeFrom<Vec<u8>> {
-    vec![CHECK_BINDING + 1]..
+    vec![PRIMARY]..
 }
 
 /// Returns the key range of a service's instances.
@@ -283,6 +290,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         WAITING_CHANGES => RowKey::WaitingChanges(take_config(&mut rest)?),
         ITEM_BASE => RowKey::ItemBase(take_part(&mut rest)?),
         CHECK_BINDING => RowKey::CheckBinding(take_part(&mut rest)?),
+        PRIMARY => RowKey::Primary(take_service(&mut rest)?),
         IMPORT_MARK => RowKey::ImportMark(take_service(&mut rest)?, take_part(&mut rest)?),
         _ => return None,
     };
@@ -468,6 +476,7 @@ mod tests {
             part().prop_map(RowKey::ItemBase),
             (service(), part()).prop_map(|(service, address)| RowKey::ImportMark(service, address)),
             part().prop_map(RowKey::CheckBinding),
+            service().prop_map(RowKey::Primary),
         ]
     }
 

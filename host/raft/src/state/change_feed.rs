@@ -1,6 +1,6 @@
 //! Delivers rows and their changes to the rest of the node.
 
-use crate::schema::tables::{ROWS, check_bindings, instances, naming_end, observed_ranges};
+use crate::schema::tables::{ROWS, check_bindings, instances, naming_end, observed_ranges, primaries};
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
 use muster_core::persist::{RowChange, RowFamily, RowKey};
@@ -96,7 +96,11 @@ impl ChangeFeed {
         let bindings = check_bindings();
         let bindings = rows.range::<&[u8]>(bindings.start.as_slice()..bindings.end.as_slice())?;
         let bindings = bindings.filter(|_| self.observer.is_some());
-        send_in_batches(bindings.chain(before).chain(instances).chain(after), send_batch)
+        // Primaries come last, or their servers would seem to be deregistered.
+        let primaries = primaries();
+        let primaries = rows.range::<&[u8]>(primaries.start.as_slice()..primaries.end.as_slice())?;
+        let primaries = primaries.filter(|_| self.observer.is_some());
+        send_in_batches(bindings.chain(before).chain(instances).chain(after).chain(primaries), send_batch)
     }
 
     /// Sends all existing rows to the observer.

@@ -94,6 +94,7 @@ fn removes(command: &Command) -> bool {
                 | Command::SetHealth { .. }
                 | Command::RecordChecks(_)
                 | Command::SetFacts { .. }
+                | Command::Primary { .. }
                 | Command::RemoveCluster { .. }
                 | Command::ReplaceCheck { settings: None, .. }
                 | Command::BindCheck { check: None, .. }

@@ -265,6 +265,18 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             finding: Finding::Passed { revision: "5f3a.1".into(), has_role: true },
             reason: None,
         }]),
+        Command::UpdateService {
+            service: service("orders-db"),
+            ephemeral: true,
+            protect_threshold: 0.0,
+            metadata: Metadata::from([("muster.single-primary".into(), "true".into())]),
+            selector: Selector::None,
+        },
+        Command::Primary {
+            service: service("orders-db"),
+            op: muster_core::primary::PrimaryOp::Start { passing: vec![id()] },
+            at: Millis(5),
+        },
     ]
 }
 

@@ -275,7 +275,7 @@ async fn start_tasks(
         proposals,
     };
     let member = links.is_some().then_some(NodeId(store.node_id()));
-    let inputs = setup::NamingInputs { rows, inbox, executors, member };
+    let inputs = setup::NamingInputs { rows, inbox, executors, member, fitness: context.status.fitness() };
     setup::start_naming(settings, stages, clock, inputs).await?;
     rollout_context.compile_checks(settings).await;
     push.start(&stages.push);

@@ -13,6 +13,7 @@ use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, MemberList, Psk};
 use muster_core::cluster::NodeId;
+use muster_core::cluster::fitness::Fitness;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{Naming, NamingOptions};
 use muster_lookup::{
@@ -329,6 +330,7 @@ pub(super) struct NamingInputs {
     pub(super) executors: EffectExecutors,
     /// This node's id, in a cluster.
     pub(super) member: Option<NodeId>,
+    pub(super) fitness: Fitness,
 }
 
 pub(super) async fn start_naming(
@@ -338,7 +340,7 @@ pub(super) async fn start_naming(
     inputs: NamingInputs,
 ) -> Result<(), OpenError> {
     assert!(muster_core::hash::has_key(), "call `hash::set_key` before anything is hashed");
-    let NamingInputs { rows, inbox, executors, member } = inputs;
+    let NamingInputs { rows, inbox, executors, member, fitness } = inputs;
     let options = NamingOptions {
         probe_limits: settings.probe_limits(),
         rules: settings.health.rules.clone(),
@@ -348,9 +350,12 @@ pub(super) async fn start_naming(
         ..settings.naming.options()
     };
     let mut naming = Naming::new(options);
+    naming.set_wall_time(clock.now(), clock.gradual_date());
     if let Some(id) = member {
         naming.join(id);
     }
+    // The first probes are due before the first observation, and must propose nothing from old data.
+    naming.set_fitness(clock.now(), fitness);
     naming::start(&stages.naming, clock.clone(), naming, rows, inbox, executors).await
 }
 

@@ -84,9 +84,8 @@ impl Fitness {
     }
 
     /// Returns whether it may return or push the list of a service.
-    /// One that `has_ephemeral_instances` does not depend on durable data.
-    pub const fn serves_list(self, has_ephemeral_instances: bool) -> bool {
-        !self.is_withdrawn && (self.has_caught_up || has_ephemeral_instances)
+    pub const fn serves_list(self, needs_no_durable_data: bool) -> bool {
+        !self.is_withdrawn && (self.has_caught_up || needs_no_durable_data)
     }
 
     /// Returns whether it is stale, and what it does about it.

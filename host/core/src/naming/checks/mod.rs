@@ -12,6 +12,7 @@ mod batches;
 mod busy_slots;
 mod capacity;
 mod concerns;
+mod deferred;
 mod facts;
 mod facts_state;
 mod fair_queue;
@@ -19,23 +20,27 @@ mod findings;
 mod groups;
 mod history;
 mod host_queue;
+mod inferred_primary;
 mod lateness;
 mod leftovers;
 mod limits;
 mod opinions;
 mod outdated_facts;
 mod parked;
+mod primary_records;
 mod probe;
 mod proposals;
+mod results;
+mod role_reports;
 mod roles;
 mod saved_state;
 mod selection;
 mod sharing;
+mod starts;
 mod subject;
 mod targets;
 mod unchecked;
 mod verdict_gap;
-mod verdicts;
 mod warnings;
 
 pub use busy_slots::BusySlots;
@@ -44,6 +49,7 @@ pub use facts_state::FactValue;
 pub use fair_queue::FairQueue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use limits::{MAX_ACCEPTED_OPINIONS, ProbeLimits};
+pub(super) use primary_records::RegistryKnowledge;
 pub use probe::{ProbeReport, ProbeState};
 pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
@@ -61,9 +67,11 @@ use crate::time::Millis;
 use crate::unchecked::MAX_UNCHECKED_SERVICES;
 use crate::wheel::TimerWheel;
 use batches::Batches;
+use deferred::DeferredResults;
 use lateness::Lateness;
 use leftovers::Leftovers;
 use opinions::OpinionQueue;
+use primary_records::PrimaryRecords;
 use probe::ProbeScheduler;
 use proposals::Proposals;
 use selection::ResolvedCheck;
@@ -90,6 +98,9 @@ pub(super) struct HealthChecks {
     ring: Ring,
     /// Since when this node has missed durable writes.
     cut_off_since: Option<Millis>,
+    deferred: DeferredResults,
+    /// The date of the current step.
+    date: Millis,
     /// The checks of service clusters, cached until their settings, the rules or the switches change.
     resolved: ServiceMap<BTreeMap<String, Vec<Arc<ResolvedCheck>>>>,
     /// Services whose targets still follow these earlier rules.
@@ -110,6 +121,7 @@ pub(super) struct HealthChecks {
     /// Findings about ephemeral instances.
     updates: Vec<CheckUpdate>,
     leftovers: Leftovers,
+    primaries: PrimaryRecords,
     masks: ServiceMap<FactMasks>,
     /// Services whose masks or notes have changed.
     remasked: Vec<ServiceKey>,
@@ -125,6 +137,8 @@ impl HealthChecks {
             switches: Arc::default(),
             ring: Ring::default(),
             cut_off_since: None,
+            deferred: DeferredResults::default(),
+            date: Millis(0),
             resolved: ServiceMap::default(),
             outdated: Vec::new(),
             probes: ProbeScheduler::new(limits),
@@ -138,6 +152,7 @@ impl HealthChecks {
             reselected: Vec::new(),
             updates: Vec::new(),
             leftovers: Leftovers::default(),
+            primaries: PrimaryRecords::default(),
             masks: ServiceMap::default(),
             remasked: Vec::new(),
             proposals: Proposals::default(),
@@ -149,6 +164,10 @@ impl HealthChecks {
     /// Returns the members that probe.
     pub(super) const fn ring(&self) -> &Ring {
         &self.ring
+    }
+
+    pub(super) fn set_date(&mut self, date: Millis) {
+        self.date = date;
     }
 
     pub(super) fn set_ring(&mut self, ring: Ring) {
@@ -172,7 +191,8 @@ impl HealthChecks {
 
     /// Returns the notes for a service's next list.
     pub(super) fn notes(&self, service: &ServiceKey) -> CheckNotes {
-        CheckNotes { skips_batches: self.batches.has_skipped(service), ..CheckNotes::default() }
+        let primary = self.primary_record(service).cloned();
+        CheckNotes { skips_batches: self.batches.has_skipped(service), primary, ..CheckNotes::default() }
     }
 
     /// Returns the publications whose check may have changed since the last call.
@@ -181,11 +201,13 @@ impl HealthChecks {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        let has_job = !self.outdated.is_empty() || self.leftovers.is_due();
+        let has_job = !self.outdated.is_empty() || self.leftovers.is_due() || self.primaries.is_due();
         if has_job {
             Some(super::JOB_IN_PROGRESS)
         } else {
-            self.timers.next_deadline().into_iter().chain(self.lateness.expires_at()).min()
+            let all =
+                [self.timers.next_deadline(), self.lateness.expires_at(), self.primaries.next_deadline()];
+            all.into_iter().flatten().min()
         }
     }
 
@@ -193,6 +215,7 @@ impl HealthChecks {
     pub(super) fn tick(&mut self, now: Millis, registry: &mut Registry) {
         self.follow_rules(now, registry);
         self.lateness.expire(now);
+        self.primaries_due(now);
         let mut due = Vec::new();
         self.timers.advance(now, |timer| due.push(timer));
         for timer in due {
@@ -216,7 +239,7 @@ impl HealthChecks {
         effects.extend(std::mem::take(&mut self.effects));
         let proposals = std::mem::take(&mut self.proposals);
         if self.cut_off_since.is_none() {
-            proposals.append_to(effects);
+            proposals.append_to(self.date, effects);
         }
     }
 

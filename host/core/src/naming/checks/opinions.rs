@@ -167,11 +167,11 @@ impl HealthChecks {
         outcomes: &[Outcome],
         is_shareable: bool,
     ) {
-        self.apply_opinions(registry, id, outcomes);
+        self.apply_opinions(now, registry, id, outcomes);
         for request in self.opinions.followers.remove(&id).unwrap_or_default() {
             let Some(pending) = self.pending(&request) else { continue };
             if is_shareable {
-                self.apply_opinions(registry, request.job.id, outcomes);
+                self.apply_opinions(now, registry, request.job.id, outcomes);
             } else {
                 pending.deadline = OptionalDeadline::default();
                 self.queue_together(vec![QueuedRequest { queued_at: now, ..request }]);
@@ -181,7 +181,7 @@ impl HealthChecks {
         self.send_opinion_requests(now);
     }
 
-    fn apply_opinions(&mut self, registry: &Registry, id: TargetId, outcomes: &[Outcome]) {
+    fn apply_opinions(&mut self, now: Millis, registry: &Registry, id: TargetId, outcomes: &[Outcome]) {
         let majority = health::majority_health(outcomes);
         let Some(was_healthy) = self.probes.finish_opinions(id, majority == Some(false)) else { return };
         let Some(subject) = self.subject(registry, id) else { return };
@@ -204,6 +204,9 @@ impl HealthChecks {
         if subject.is_healthy() == healthy || !still_counts {
             return;
         }
+        if self.cut_off_since.is_some() {
+            return self.deferred.add_transition(id, healthy);
+        }
         let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
             _ if healthy => "host.outvoted the check passes on the other members".to_owned(),
             Some((_, last)) if last.outcome.is_failure() => {
@@ -223,5 +226,6 @@ impl HealthChecks {
             "instance health changed, confirmed by other members"
         );
         self.update_facts(id, subject, &check, healthy);
+        self.report_role(now, id, subject, &check, healthy);
     }
 }

@@ -3,14 +3,13 @@
 
 use super::facts_state::Uncommitted;
 use super::{HealthChecks, Subject, Timer};
-use crate::facts::PRIMARY;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{KEY_WARNING, Metadata, Overlay};
 use crate::naming::TargetId;
 use crate::naming::lists::fact_mask::FactMask;
 use crate::naming::registry::{Registry, ServiceView};
 use crate::plugin::{Outcome, Verdict};
-use crate::roles;
+use crate::roles::{self, Role};
 use crate::time::Millis;
 
 /// Time that a change of facts has to commit. A commit normally takes milliseconds.
@@ -21,15 +20,22 @@ const CUT_OFF_GRACE: Millis = Millis::from_secs(5);
 impl HealthChecks {
     /// Records whether this node misses durable writes, because it has no leader or is stale.
     pub(in crate::naming) fn set_cut_off(&mut self, now: Millis, is_cut_off: bool) {
-        let since = self.cut_off_since.unwrap_or(now);
-        self.cut_off_since = is_cut_off.then_some(since);
         if is_cut_off {
+            self.cut_off_since.get_or_insert(now);
+            self.primaries.doubts_end = None;
             return;
         }
         self.retry_leftovers();
+        let Some(since) = self.cut_off_since.take() else { return };
         if now.since(since) >= CUT_OFF_GRACE {
             self.probes.reset_counts();
+            self.deferred.forget_transitions();
         }
+        for id in self.deferred.take_targets() {
+            self.probe_now(now, id);
+        }
+        // The leader is back before the entries that this member has missed.
+        self.primaries.doubts_end = Some(now + CUT_OFF_GRACE);
         let masked = self.masks.iter().flat_map(|(service, masks)| {
             let ids = masks.iter().filter(|(_, mask)| **mask == FactMask::CutOff);
             ids.map(move |(id, _)| (service.clone(), id.clone()))
@@ -137,10 +143,10 @@ impl HealthChecks {
         facts: Metadata,
         (verdict, healthy): (&Verdict, bool),
     ) {
-        let role = roles::reported(verdict);
+        let role = roles::reported(verdict).and(Role::of(verdict));
         let mask = match role {
             Some(_) if !healthy && roles::rejected(verdict).is_some() => FactMask::Rejected,
-            Some(role) if role != PRIMARY => FactMask::Demoted,
+            Some(Role::Replica) => FactMask::Demoted,
             _ => FactMask::Outdated,
         };
         // Other verdicts say nothing about the facts, and must not weaken the current mask.

@@ -360,7 +360,8 @@ impl ProbeScheduler {
         let probe = self.get_mut(id)?;
         let outcome = verdict.outcome;
         // An instance in the wrong role responds, and may be promoted at any time, so there is no backoff.
-        let pace = if roles::rejected(&verdict).is_some() { Outcome::Passed } else { outcome };
+        let has_wrong_role = roles::rejected(&verdict).is_some() || roles::is_second_primary(&verdict);
+        let pace = if has_wrong_role { Outcome::Passed } else { outcome };
         let result = health::ProbeResult { outcome: pace, duration };
         probe.state.interval = health::next_interval(probe.state.interval, &result, profile);
         probe.state.inconclusive += u64::from(outcome == Outcome::Inconclusive);

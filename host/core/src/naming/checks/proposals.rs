@@ -7,6 +7,8 @@ use crate::ids::ServiceKey;
 use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata};
 use crate::naming::Effect;
 use crate::persist::{Command, HealthTransition, MetadataEdit};
+use crate::primary::{PrimaryOp, RoleReport};
+use crate::time::Millis;
 use std::collections::BTreeMap;
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
@@ -23,9 +25,30 @@ pub(super) struct Proposals {
     updates: Vec<CheckUpdate>,
     /// Edits of overlays.
     edits: BTreeMap<(ServiceKey, MetadataEdit), Vec<EditedInstance>>,
+    /// The services that need a record of their primary, with their passing servers.
+    new_primaries: BTreeMap<ServiceKey, Vec<String>>,
+    /// Reports of servers that pass.
+    passing_roles: BTreeMap<ServiceKey, Vec<RoleReport>>,
+    other_roles: BTreeMap<ServiceKey, Vec<RoleReport>>,
 }
 
 impl Proposals {
+    pub(super) fn is_empty(&self) -> bool {
+        let Self { facts, transitions, updates, edits, new_primaries, passing_roles, other_roles } = self;
+        let has_no_roles = new_primaries.is_empty() && passing_roles.is_empty() && other_roles.is_empty();
+        facts.is_empty() && transitions.is_empty() && updates.is_empty() && edits.is_empty() && has_no_roles
+    }
+
+    pub(super) fn start_primary(&mut self, service: &ServiceKey, passing: Vec<String>) {
+        self.new_primaries.insert(service.clone(), passing);
+    }
+
+    pub(super) fn report_role(&mut self, service: &ServiceKey, report: RoleReport) {
+        let is_passing = report.observation.is_some_and(|observation| observation.is_passing);
+        let reports = if is_passing { &mut self.passing_roles } else { &mut self.other_roles };
+        reports.entry(service.clone()).or_default().push(report);
+    }
+
     pub(super) fn set_facts(&mut self, service: &ServiceKey, id: String, facts: Metadata) {
         self.facts.entry(service.clone()).or_default().insert(id, facts);
     }
@@ -74,9 +97,17 @@ impl Proposals {
         self.edit_overlay(subject, edit, Some(transition));
     }
 
-    pub(super) fn append_to(self, effects: &mut Vec<Effect>) {
+    pub(super) fn append_to(self, date: Millis, effects: &mut Vec<Effect>) {
         let mut propose = |command, transitions| effects.push(Effect::Propose { command, transitions });
-        // Facts come first: the protection threshold may show an unhealthy primary as healthy.
+        let primary = |service, op| Command::Primary { service, op, at: date };
+        for (service, passing) in self.new_primaries {
+            propose(primary(service, PrimaryOp::Start { passing }), Vec::new());
+        }
+        // Lists hold back a primary until it is recorded, so its report precedes its facts.
+        for (service, reports) in self.passing_roles {
+            propose(primary(service, PrimaryOp::Report(reports)), Vec::new());
+        }
+        // Facts precede the health: the protection threshold may show an unhealthy primary as healthy.
         for (service, facts) in self.facts.into_iter().filter(|(_, facts)| !facts.is_empty()) {
             propose(Command::SetFacts { service, facts }, Vec::new());
         }
@@ -93,6 +124,10 @@ impl Proposals {
                 Command::BatchMetadata { service, metadata_ids, edit },
                 changes.into_iter().flatten().collect(),
             );
+        }
+        // Lists follow these at once, and their events need the reason that comes with the health.
+        for (service, reports) in self.other_roles {
+            propose(primary(service, PrimaryOp::Report(reports)), Vec::new());
         }
     }
 }

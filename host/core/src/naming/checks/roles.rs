@@ -5,38 +5,24 @@ use crate::facts::{KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, UNKNOWN_ROLE
 use crate::instance::{Instance, Metadata};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
-use crate::roles;
+use crate::roles::{self, Role};
 
 /// Maximum number of instances that are searched for a role.
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl HealthChecks {
-    /// Fails a server that acts as a primary while clients get another one, in a service that declares a
-    /// single one. It may have restarted with old settings, which a probe cannot tell from a promotion, and
-    /// would then lose the writes that it accepts. The verdict has no role, so no client selects it by that.
-    pub(super) fn hold_second_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
-        if !subject.expects_single_primary() {
-            return;
-        }
-        let published = self.published_facts(subject);
-        let is_second = if verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY) {
-            let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
-            let was_replica = known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE);
-            // Only a replica may replace a primary that gives no verdicts. A former primary has older data.
-            let is_rival = if was_replica { roles::is_confirmed_primary } else { roles::is_listed_primary };
-            subject.has_other(is_rival) && !subject.is_listed_primary()
-        } else {
-            verdict.outcome == Outcome::Inconclusive && subject.is_superseded_primary(&published)
+    /// Fails a second primary. Returns whether the role in the verdict sets the health at once.
+    pub(super) fn weigh_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &mut Verdict) -> bool {
+        let is_decided = match self.primary_record(subject.service.key) {
+            Some(record) => Self::follow_record(record, subject, verdict),
+            None => subject.expects_single_primary() && self.infer_primary(subject, verdict),
         };
-        if is_second {
-            let message = "the server acts as a primary, but another instance already is the primary";
-            *verdict = Verdict::from_host(Outcome::Failed, roles::SECOND_PRIMARY, message);
-        }
+        self.checks_here(id) && (self.track_role(id, subject, verdict) || is_decided)
     }
 
     /// Records the role in a verdict, and returns whether it has changed. Such a verdict sets the health at
     /// once: thresholds, damping and second opinions guard against noise, which a server's own report is not.
-    pub(super) fn track_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &Verdict) -> bool {
+    fn track_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &Verdict) -> bool {
         let Some(probe) = self.probes.get_mut(id) else { return false };
         let role = roles::reported(verdict);
         if verdict.outcome == Outcome::Inconclusive || (role.is_none() && probe.facts.is_none()) {
@@ -58,13 +44,7 @@ impl HealthChecks {
                 roles::rejected(verdict).is_some()
                     && (rejected.is_some() || accepted.as_deref() != Some(role))
             }
-            // The only primary does not respond, and another instance has taken over.
-            None => {
-                !has_passed
-                    && published.get(KEY_ROLE) == Some(PRIMARY)
-                    && subject.expects_single_primary()
-                    && subject.has_other(roles::is_confirmed_primary)
-            }
+            None => false,
         }
     }
 
@@ -101,29 +81,24 @@ impl Subject<'_> {
     /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
     pub(super) fn is_superseded_primary(self, published: &Metadata) -> bool {
         published.get(KEY_STALE).is_some()
-            && published.get(KEY_ROLE) == Some(PRIMARY)
+            && Role::published(published) == Some(Role::Primary)
             && self.has_other(roles::is_confirmed_primary)
     }
 
     /// Returns whether an instance of the service has failed in a role other than primary.
     fn rejects_replicas(self) -> bool {
         let overlays = self.service.overlays.into_iter().flat_map(|all| all.values());
-        let mut rejected =
-            overlays.take(MAX_SEARCHED_INSTANCES).filter_map(|overlay| overlay.facts.get(KEY_REJECTED_ROLE));
-        rejected.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
-    }
-
-    /// Returns whether clients get this instance as a primary.
-    fn is_listed_primary(self) -> bool {
-        self.is_any_listed(|one| one.sort_key() == self.instance.sort_key() && roles::is_listed_primary(one))
+        overlays
+            .take(MAX_SEARCHED_INSTANCES)
+            .any(|overlay| Role::rejected(&overlay.facts) == Some(Role::Replica))
     }
 
     /// Returns whether an instance other than this one meets `condition`.
-    fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
+    pub(super) fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
         self.is_any_listed(|one| one.sort_key() != self.instance.sort_key() && condition(one))
     }
 
-    fn is_any_listed(self, condition: impl Fn(&Instance) -> bool) -> bool {
+    pub(super) fn is_any_listed(self, condition: impl Fn(&Instance) -> bool) -> bool {
         let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
         listed.take(MAX_SEARCHED_INSTANCES).any(|one| condition(one))

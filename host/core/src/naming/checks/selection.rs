@@ -168,16 +168,19 @@ impl HealthChecks {
     fn prepare(&self, subject: Subject<'_>, mut selected: SelectedCheck) -> Arc<ResolvedCheck> {
         let (profile, _) = self.profile(subject.service.key, &subject.instance.cluster, &selected);
         let bound = selected.bound();
-        let coverage = Coverage {
-            revision: revision(&selected),
-            readiness: bound.is_some_and(|bound| bound.readiness),
-            single_primary: subject.expects_single_primary(),
-            protect_threshold: bound.and_then(|bound| bound.protect_threshold).unwrap_or_default(),
-        };
+        let revision = revision(&selected);
         let failure_stamp = match bound {
             Some(bound) if bound.allow_empty => Some(ALLOW_EMPTY_STAMP.into()),
             None if !selected.settings.hides_failing() => None,
-            _ => Some(coverage.revision.clone()),
+            _ => Some(revision.clone()),
+        };
+        let coverage = Coverage {
+            revision,
+            hides_failures: failure_stamp.is_some()
+                && (subject.instance.ephemeral || selected.binding.is_none()),
+            readiness: bound.is_some_and(|bound| bound.readiness),
+            single_primary: subject.expects_single_primary(),
+            protect_threshold: bound.and_then(|bound| bound.protect_threshold).unwrap_or_default(),
         };
         let shared = selected.binding.as_ref().and_then(|binding| binding.checker.clone());
         let checker = shared.unwrap_or_else(|| Arc::new(selected.settings.checker.clone()));

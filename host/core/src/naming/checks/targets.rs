@@ -105,7 +105,19 @@ impl HealthChecks {
         }
     }
 
+    /// Makes a target due at once, if this member probes it and no probe of it is running or queued.
+    pub(super) fn probe_now(&mut self, now: Millis, id: TargetId) {
+        let is_probed_here = self.checks_here(id);
+        if let Some(probe) =
+            self.probes.get_mut(id).filter(|one| is_probed_here && !one.is_running() && one.due > now)
+        {
+            probe.due = now;
+            self.timers.insert(now, Timer::Probe(id));
+        }
+    }
+
     fn drop_target(&mut self, id: TargetId) {
+        self.deferred.remove(id);
         self.unpark(id);
         self.close_gap(id);
         self.probes.remove(id);

@@ -144,6 +144,7 @@ impl Naming {
             }
             let pair = pair.get_or_insert_with(|| {
                 let has_dependents = self.checks.masks(service).is_some()
+                    || self.checks.primary_record(service).is_some()
                     || self.registry.services.get(service).is_none_or(|entry| entry.may_have_dependents());
                 let is_filtered = self.filtered_services.iter().any(|scope| scope.covers_service(service));
                 SnapshotPair::new(snapshots, has_dependents, is_filtered)
@@ -183,7 +184,7 @@ impl Naming {
         if push.to.is_for_change() {
             self.pushes.throttle(now, service, to.len().saturating_mul(snapshot.instances.len()));
         }
-        if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
+        if !self.fitness.serves_list(snapshot.needs_no_durable_data()) {
             return false; // All lists are pushed again when that changes.
         }
         if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {

@@ -218,6 +218,7 @@ impl Naming {
     /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for
     /// which it was stalled.
     pub fn set_wall_time(&mut self, now: Millis, wall_time: Millis) {
+        self.checks.set_date(wall_time);
         let Some(distro) = &mut self.distro else { return };
         let pause = wall_time.since(distro.wall_time(now));
         distro.clock_offset = wall_time.offset_from(now);

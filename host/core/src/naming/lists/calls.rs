@@ -67,8 +67,15 @@ impl<'a> Passes<'a> {
         let has_single_primary =
             stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
         let mut all = BTreeMap::<_, ProtocolPasses<'_>>::new();
-        for instance in instances.filter(|one| !one.awaits_admission()) {
+        for instance in instances {
             let check = &instance.check;
+            if instance.awaits_admission() {
+                // It may be the primary, whose report is on its way.
+                if check.local.is_role_unknown {
+                    all.entry(protocol(instance)).or_default().may_have_primary = true;
+                }
+                continue;
+            }
             if !takes_calls(instance) {
                 // The check tells roles apart, so no primary is better for writers than a possible replica.
                 if has_single_primary && (check.has_role || instance.health() == Health::Standby) {
@@ -99,6 +106,9 @@ impl<'a> Passes<'a> {
     /// Returns whether an instance that awaits admission gets no calls.
     fn hold_back(&self, instance: &Instance) -> bool {
         let check = &instance.check;
+        if check.local.is_role_unknown {
+            return true;
+        }
         let Some(passes) = self.0.get(protocol(instance)) else { return false };
         // Without a pass, its role is not known.
         if passes.may_have_primary {

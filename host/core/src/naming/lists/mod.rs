@@ -5,6 +5,7 @@ pub(super) mod change;
 pub(super) mod draft;
 pub(super) mod fact_mask;
 pub(super) mod instances;
+pub(super) mod primary;
 pub(super) mod push;
 pub(super) mod query;
 pub(super) mod snapshot;

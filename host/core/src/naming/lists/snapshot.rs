@@ -5,6 +5,7 @@ use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
+use crate::primary::PrimaryRecord;
 use crate::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, ServiceMetadata};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,19 +47,31 @@ pub struct CheckNotes {
     /// Whether a check leaves out instances because they are registered in a batch, without having
     /// been told to.
     pub(in crate::naming) skips_batches: bool,
+    pub(in crate::naming) primary: Option<Arc<PrimaryRecord>>,
 }
 
 impl PartialEq for CheckNotes {
     fn eq(&self, other: &Self) -> bool {
-        self.skips_batches == other.skips_batches
+        self.skips_batches == other.skips_batches && self.primary == other.primary
     }
 }
 
 impl ServiceSnapshot {
     /// Returns whether it lists ephemeral instances.
-    /// Any other list, also an empty one, depends on durable data.
     pub fn has_ephemeral_instances(&self) -> bool {
         self.ephemeral && !self.instances.is_empty()
+    }
+
+    /// Returns whether a member may serve it before it has caught up. Any other list, also an empty one,
+    /// depends on durable data.
+    pub fn needs_no_durable_data(&self) -> bool {
+        self.has_ephemeral_instances() && self.checks.primary.is_none()
+    }
+
+    /// Returns the record of its primary. It has one if it declares a single primary and all members are
+    /// upgraded.
+    pub fn primary_record(&self) -> Option<&PrimaryRecord> {
+        self.checks.primary.as_deref()
     }
 
     /// Returns whether none of its instances is [in service](Instance::is_in_service).

@@ -1,13 +1,10 @@
 //! The health of a service in a few numbers.
 
-use crate::instance::Instance;
 use crate::instance_health::Health;
 use crate::naming::{
     Calls, DecidedInstance, ExclusionStep, InstanceQuery, Protection, ServiceSnapshot, ServiceState,
 };
-use crate::{facts, roles};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// The [`ServiceState`] in the four values of the field `status`, which released clients rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -115,18 +112,5 @@ impl ServiceSnapshot {
             may_be_empty: self.may_be_empty_by().is_some(),
             skips_batches: self.checks.skips_batches,
         }
-    }
-
-    /// Returns the confirmed primaries, if the service declares that it has one. While one is held back
-    /// beside a listed primary, both count, because the first gets the writers when the other fails.
-    pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
-        self.metadata.as_ref().filter(|stored| facts::declares_single_primary(&stored.metadata))?;
-        let find = |condition: fn(&Instance) -> bool| -> Vec<_> {
-            self.instances.iter().filter(|one| condition(one)).collect()
-        };
-        let listed = find(roles::is_listed_primary);
-        let held = find(roles::is_rejected_primary);
-        let is_contested = !listed.is_empty() && !held.is_empty();
-        Some(if is_contested { [listed, held].concat() } else { find(roles::is_confirmed_primary) })
     }
 }

@@ -163,17 +163,17 @@ impl Naming {
         all.map(|all| all.by_client().values().cloned().collect()).unwrap_or_default()
     }
 
-    /// Returns `instance` with its overlay and mask applied.
+    /// Returns `instance` with its overlay, its mask and the recorded primary applied.
     pub(in crate::naming) fn as_listed(
         &self,
         service: &ServiceKey,
         instance: &Arc<Instance>,
     ) -> Arc<Instance> {
         let instance = with_overlay(self.registry.overlays.get(service), instance);
-        match self.checks.masks(service).and_then(|masks| masks.get(&instance.metadata_id())) {
-            Some(mask) => Arc::new(mask.apply(&instance)),
-            None => instance,
-        }
+        let mask = self.checks.masks(service).and_then(|masks| masks.get(&instance.metadata_id()));
+        let masked = mask.map(|mask| mask.apply(&instance)).map_or(instance, Arc::new);
+        let corrected = self.checks.primary_rules(service).and_then(|rules| rules.apply(&masked));
+        corrected.map_or(masked, Arc::new)
     }
 
     /// Advances the next probe of an explained instance that is passing, to at most one per second.

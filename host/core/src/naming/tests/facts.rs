@@ -10,7 +10,7 @@ pub(super) fn pairs(pairs: &[(&str, &str)]) -> Metadata {
     pairs.iter().copied().collect()
 }
 
-fn select(node: &mut TestNode, metadata: &[(&str, &str)]) {
+pub(super) fn select(node: &mut TestNode, metadata: &[(&str, &str)]) {
     node.propose(Command::UpdateService {
         service: web(),
         ephemeral: false,

@@ -4,10 +4,10 @@ use super::facts::{PRIMARY, REPLICA, ROLE, check, check_with_code, listed, node,
 use super::*;
 use Outcome::{Failed, FailedNow, Inconclusive, Passed};
 
-const SINGLE_PRIMARY: &[(&str, &str)] = &[("muster.single-primary", "true")];
+pub(super) const SINGLE_PRIMARY: &[(&str, &str)] = &[("muster.single-primary", "true")];
 
 /// Returns the ports that a client sees as healthy.
-fn shown(node: &TestNode) -> Vec<u16> {
+pub(super) fn shown(node: &TestNode) -> Vec<u16> {
     let found = node.published[&web()].select(&InstanceQuery::default());
     let healthy = found.instances.iter().filter(|one| one.is_shown_healthy(found.protected));
     let ports: Vec<u16> = healthy.map(|one| one.port).collect();
@@ -19,20 +19,23 @@ fn shown(node: &TestNode) -> Vec<u16> {
 }
 
 /// Returns the ports that the warnings about primaries count.
-fn primaries(node: &TestNode) -> Vec<u16> {
+pub(super) fn primaries(node: &TestNode) -> Vec<u16> {
     node.published[&web()].primaries().unwrap().iter().map(|one| one.port).collect()
 }
 
 /// Returns a node whose check accepts only the primary, at port 1.
 fn pair(metadata: &[(&str, &str)]) -> TestNode {
-    let mut node = node(metadata, &[1, 2]);
+    with_first_verdicts(node(metadata, &[1, 2]))
+}
+
+pub(super) fn with_first_verdicts(mut node: TestNode) -> TestNode {
     check(&mut node, 1, Passed, PRIMARY);
     check(&mut node, 2, Failed, REPLICA);
     assert_eq!(shown(&node), [1]);
     node
 }
 
-fn deregister(node: &mut TestNode, port: u16) {
+pub(super) fn deregister(node: &mut TestNode, port: u16) {
     node.propose(Command::DeregisterInstance { service: web(), address: at(port).address() });
 }
 
@@ -45,26 +48,6 @@ fn each_change_of_role_takes_one_check() {
         check(&mut node, new, Passed, PRIMARY);
         assert_eq!((shown(&node), listed(&node, new)), (vec![new], Metadata::new()));
     }
-}
-
-#[test]
-fn writers_get_no_new_server_until_its_role_is_known() {
-    let mut node = pair(SINGLE_PRIMARY);
-    node.register_persistent(persistent(3));
-    assert_eq!(shown(&node), [1]);
-    for (outcome, facts) in [(Inconclusive, &[][..]), (Failed, REPLICA)] {
-        check(&mut node, 3, outcome, facts);
-        assert_eq!(shown(&node), [1]);
-    }
-    node.register_persistent(persistent(4));
-    check(&mut node, 4, Passed, PRIMARY);
-    assert_eq!(shown(&node), [1], "an empty server is a primary until it is made a replica");
-
-    node.register_persistent(persistent(5));
-    check(&mut node, 1, FailedNow, &[]);
-    assert_eq!(shown(&node), [0_u16; 0]);
-    check(&mut node, 3, Passed, PRIMARY);
-    assert_eq!(shown(&node), [3]);
 }
 
 #[test]
@@ -118,99 +101,6 @@ fn failure_in_an_accepted_role_needs_the_thresholds() {
         }
     }
     assert_eq!(shown(&node), [1]);
-}
-
-#[test]
-fn replica_that_turns_primary_waits_until_the_other_has_gone() {
-    let after_turn = || {
-        let mut node = pair(SINGLE_PRIMARY);
-        for _ in 0..5 {
-            check(&mut node, 2, Passed, PRIMARY);
-            assert_eq!((shown(&node), role(&node, 2), primaries(&node)), (vec![1], None, vec![1, 2]));
-        }
-        node
-    };
-    for (outcome, facts, probes) in [(Failed, REPLICA, 1), (FailedNow, &[], 1), (Failed, &[], 3)] {
-        let mut node = after_turn();
-        (0..probes).for_each(|_| check(&mut node, 1, outcome, facts));
-        assert_eq!((shown(&node), primaries(&node)), (vec![], vec![]));
-        check(&mut node, 2, Passed, PRIMARY);
-        assert_eq!((shown(&node), primaries(&node)), (vec![2], vec![2]));
-    }
-    for (outcome, facts) in [(Failed, REPLICA), (FailedNow, &[])] {
-        let mut node = after_turn();
-        check(&mut node, 2, outcome, facts);
-        assert_eq!((shown(&node), primaries(&node)), (vec![1], vec![1]));
-    }
-}
-
-#[test]
-fn healthy_replica_that_turns_primary_gets_the_role_only_after_the_other() {
-    for (probes, healthy, counted) in [(2, vec![1, 2], vec![1]), (3, vec![1], vec![1, 2])] {
-        let mut node = node(SINGLE_PRIMARY, &[1, 2]);
-        check(&mut node, 1, Passed, PRIMARY);
-        check(&mut node, 2, Passed, REPLICA);
-        (0..probes).for_each(|_| check(&mut node, 2, Passed, PRIMARY));
-        assert_eq!((shown(&node), primaries(&node)), (healthy, counted));
-        check(&mut node, 1, Passed, REPLICA);
-        check(&mut node, 2, Passed, PRIMARY);
-        assert_eq!((shown(&node), primaries(&node)), (vec![1, 2], vec![2]));
-    }
-}
-
-#[test]
-fn primary_without_verdicts_yields_to_its_successor() {
-    let mut node = pair(SINGLE_PRIMARY);
-    (0..3).for_each(|_| check(&mut node, 1, Inconclusive, &[]));
-    check(&mut node, 2, Passed, PRIMARY);
-    for (outcome, facts) in [(Inconclusive, &[][..]), (Passed, PRIMARY)] {
-        for _ in 0..4 {
-            check(&mut node, 1, outcome, facts);
-            assert_eq!((shown(&node), role(&node, 1), primaries(&node)), (vec![2], None, vec![2, 1]));
-        }
-    }
-}
-
-#[test]
-fn disabled_primary_does_not_return_beside_its_successor() {
-    let mut node = pair(SINGLE_PRIMARY);
-    node.register_persistent(Instance { enabled: false, ..persistent(1) });
-    check(&mut node, 2, Passed, PRIMARY);
-    check(&mut node, 1, Passed, PRIMARY);
-    node.register_persistent(persistent(1));
-    for _ in 0..4 {
-        assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
-        check(&mut node, 1, Passed, PRIMARY);
-    }
-}
-
-#[test]
-fn returning_primary_stays_unhealthy_while_another_is_healthy() {
-    let after_return = || {
-        let mut node = pair(SINGLE_PRIMARY);
-        check(&mut node, 1, FailedNow, &[]);
-        check(&mut node, 2, Passed, PRIMARY);
-        for _ in 0..5 {
-            check(&mut node, 1, Passed, PRIMARY);
-            assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
-        }
-        node
-    };
-    let mut node = after_return();
-    check(&mut node, 1, Passed, REPLICA);
-    assert_eq!(shown(&node), [1, 2], "it was demoted");
-
-    let mut node = after_return();
-    (0..3).for_each(|_| check(&mut node, 2, Inconclusive, &[]));
-    assert_eq!(listed(&node, 2).get("muster.facts.stale"), Some("true"));
-    (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
-    assert_eq!(shown(&node), [2], "the check of its successor gives no verdicts");
-    assert_eq!(primaries(&node), [2, 1]);
-
-    let mut node = after_return();
-    check(&mut node, 2, FailedNow, &[]);
-    (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
-    assert_eq!(shown(&node), [1], "its successor has died");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
 use muster_core::persist::Command;
 use muster_core::plugin::{Outcome, Verdict};
+use muster_core::primary::PrimaryOp;
 use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
 use muster_core::{Instance, Millis, ServiceKey};
 use std::cmp::Reverse;
@@ -48,6 +49,7 @@ pub(super) struct Databases {
     /// Whether the check passes replicas, so that writers select by the published role.
     pub(super) passes_replicas: bool,
     pub(super) has_faulty_writes: bool,
+    awaits_upgrade: bool,
     /// That of each running member, and its incarnation.
     fitness: BTreeMap<usize, (u64, Fitness)>,
     pub(super) writers: Writers,
@@ -121,6 +123,17 @@ impl World {
             weight: None,
             metadata: None,
         });
+    }
+
+    /// Lets an operator choose the primary.
+    pub(crate) fn choose_server(&mut self, port: u16) {
+        self.databases.writers.chosen.insert(port);
+        let op = PrimaryOp::Choose(server_at(port).metadata_id());
+        self.administer(&Command::Primary { service: orders_db(), op, at: self.millis(0) });
+    }
+
+    pub(crate) fn set_awaits_upgrade(&mut self, awaits_upgrade: bool) {
+        self.databases.awaits_upgrade = awaits_upgrade;
     }
 
     pub(crate) fn set_server(&mut self, port: u16, state: Server) {
@@ -243,6 +256,10 @@ impl World {
         if previous != Some(fitness) {
             self.databases.fitness.insert(node, (self.incarnation(node), fitness));
             self.step(node, |naming, now| naming.set_fitness(now, fitness));
+        }
+        let awaits_upgrade = self.databases.awaits_upgrade || self.has_bug(InjectedBug::InfersThePrimary);
+        if let Some(sim_node) = &mut self.nodes[node] {
+            sim_node.naming.set_awaits_upgrade(awaits_upgrade);
         }
         if has_quorum && !self.has_applied_all(node) {
             let delay = self.up_to(1_000);

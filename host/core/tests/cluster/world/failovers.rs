@@ -30,6 +30,14 @@ impl World {
             self.change_a_server();
             self.disturb_members();
         }
+
+        // An operator's choice resolves every conflict.
+        self.end_faults();
+        let port = 1 + self.up_to(PORTS - 1) as u16;
+        self.set_server(port, Server::Writable);
+        self.wait(30_000);
+        self.choose_server(port);
+        self.assert_writers_follow(port);
     }
 
     fn change_a_server(&mut self) {

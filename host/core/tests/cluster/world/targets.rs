@@ -102,6 +102,7 @@ impl World {
         for change in self.durable.log[begin.min(end)..end].concat() {
             self.step(node, |naming, now| naming.apply_committed(now, change));
         }
+        self.judge_succession(node);
     }
 
     /// Replays the stored entries at startup.

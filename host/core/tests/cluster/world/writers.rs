@@ -77,14 +77,15 @@ impl World {
                 Server::Stopped | Server::Frozen | Server::Locked => None,
             };
         }
-        (0..self.plan.nodes).for_each(|node| self.observe_writers_at(node));
+        for node in 0..self.plan.nodes {
+            self.observe_list(node);
+            self.judge_succession(node);
+        }
     }
 
-    pub(super) fn observe_writers_at(&mut self, node: usize) {
+    pub(super) fn observe_list(&mut self, node: usize) {
         let Some(ports) = self.writers_at(node) else { return };
         let now = self.now;
-        let applied = self.durable.applied[&node];
-        let has_applied_all = self.has_applied_all(node);
         let writers = &mut self.databases.writers;
         let history = writers.history.entry(node).or_default();
         if history.last() != Some(&ports) {
@@ -94,6 +95,15 @@ impl World {
         assert_invariant(Invariant::OnePrimary, ports.len() <= 1 || is_inherited, || {
             format!("node {node} lists {ports:?} at {now}")
         });
+    }
+
+    /// Compares a member's primary with the latest one. Call it only while the member applies no entries.
+    pub(super) fn judge_succession(&mut self, node: usize) {
+        let Some(ports) = self.writers_at(node) else { return };
+        let now = self.now;
+        let applied = self.durable.applied[&node];
+        let has_applied_all = self.has_applied_all(node);
+        let writers = &mut self.databases.writers;
         // A member that has yet to learn of a failover cannot follow it.
         let is_newest = writers.latest.is_none_or(|latest| applied >= latest.applied);
         let ([port], true) = (&ports[..], is_newest) else { return };

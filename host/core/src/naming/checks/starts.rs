@@ -1,15 +1,11 @@
-//! Starts the probes that are due, and handles their verdicts.
+//! Starts the probes that are due.
 
 use super::probe::{DueAction, ProbeTarget};
-use super::saved_state::discount_baseline;
-use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
+use super::{HealthChecks, ResolvedCheck, Subject, Timer};
 use crate::check_state::STARTUP_INTERVAL;
-use crate::check_timing;
-use crate::health::{CheckProfile, VerdictCounts};
+use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
-use crate::plugin::Verdict;
-use crate::roles;
 use crate::time::Millis;
 
 /// Number of timers between two reviews of a target that another member probes.
@@ -80,7 +76,8 @@ impl HealthChecks {
     }
 
     /// Drops what this node knows from probing a target. It would be outdated if the target came back.
-    fn forget_probes(&mut self, id: TargetId) {
+    pub(super) fn forget_probes(&mut self, id: TargetId) {
+        self.deferred.remove(id);
         self.close_gap(id);
         if let Some(probe) = self.probes.get_mut(id) {
             probe.saved = None;
@@ -136,6 +133,7 @@ impl HealthChecks {
         if let Some(probe) = self.probes.get_mut(id) {
             probe.begin(now, &subject.instance.check, check.fingerprint(subject));
         }
+        self.note_standing(id, subject);
         self.probes.occupy(id, is_healthy, &check.profile);
         let jitter = self.draw_jitter(id, &check.profile);
         self.set_timer(now, id, jitter);
@@ -166,116 +164,6 @@ impl HealthChecks {
         let pause = (probe.state.interval + jitter).since(advance);
         probe.due = now + if probe.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
         self.timers.insert(probe.due, Timer::Probe(id));
-    }
-
-    /// Applies the result of a probe to one target.
-    pub(super) fn apply_report(
-        &mut self,
-        now: Millis,
-        registry: &Registry,
-        id: TargetId,
-        mut report: ProbeReport,
-    ) {
-        let Some(subject) = self.subject(registry, id) else { return };
-        let check = self.resolve(subject);
-        let service = subject.service.key;
-        // The verdict of a check that was removed or changed meanwhile says nothing about the current one.
-        let is_obsolete = check.checker.is_none() || self.has_changed(id, subject, &check);
-        if is_obsolete {
-            return self.probes.release(id);
-        }
-        let Some(probe) = self.probes.get_mut(id) else { return };
-        let state = probe.saved_state();
-        let is_starting = probe.is_starting(now);
-        let is_baseline = probe.save_state(report.state.take());
-        self.track_gap(now, id, &report.verdict);
-        if is_baseline {
-            discount_baseline(&mut report.verdict, subject.is_healthy());
-        }
-        self.hold_second_primary(subject, &mut report.verdict);
-        let verdict = report.verdict.clone();
-        let mut has_new_role = false;
-        if self.checks_here(id) {
-            self.track_warning(id, subject, &verdict, &check);
-            has_new_role = self.track_role(id, subject, &verdict);
-        }
-        let mut is_healthy = subject.is_healthy();
-        let has_passed = verdict.outcome.is_pass() && !is_baseline;
-        let is_admitted = has_passed && subject.instance.check.awaits_readiness();
-        // A starting instance is treated like one that has failed before, so it stays pending.
-        let keeps_failing = verdict.outcome.is_failure() && (!is_healthy || (is_starting && !has_new_role));
-        let is_decisive = has_new_role || is_admitted;
-        let transition =
-            self.probes.finish(now, id, report, is_healthy && !keeps_failing, is_decisive, &check.profile);
-        // During the probe, the target may have moved to another member, or checks may have been turned off.
-        let decides_health = self.checks_here(id) && self.is_enabled(service);
-        if decides_health {
-            let is_cut_off = self.cut_off_since.is_some();
-            match transition {
-                // Nothing is proposed, but the facts that readers see here are masked accordingly.
-                _ if is_cut_off => is_healthy = transition.unwrap_or(is_healthy),
-                Some(healthy) => {
-                    // A failure may lie in this member's network, but a new role is the
-                    // target's own statement.
-                    let is_doubtful = !healthy && !has_new_role && !roles::is_second_primary(&verdict);
-                    let awaits_opinions =
-                        is_doubtful && self.request_opinions(now, id, subject, &check, &state);
-                    if !awaits_opinions && self.change_health(id, subject, healthy, &verdict) {
-                        is_healthy = healthy;
-                    }
-                }
-                None if keeps_failing => self.review_failure(now, id, subject, &check, &state),
-                None => {}
-            }
-            if has_passed {
-                self.report_pass(id, subject, &check, roles::reported(&verdict).is_some());
-            } else if verdict.outcome.is_failure() {
-                self.report_failure(id, subject, &check);
-            } else {
-                self.report_gap(now, id, subject);
-            }
-            self.update_facts(id, subject, &check, is_healthy);
-            if has_passed || verdict.outcome.is_failure() {
-                self.confirm_soon(now, id, &check);
-            }
-        } else {
-            self.forget_probes(id);
-        }
-    }
-
-    /// Repeats a probe that contradicts the instance's health after a second, unless probes are queued.
-    /// The default interval of `--readiness` would otherwise take 15 s for three failures.
-    fn confirm_soon(&mut self, now: Millis, id: TargetId, check: &ResolvedCheck) {
-        let is_confirming = self.state(id).is_some_and(|state| state.counts != VerdictCounts::default());
-        let has_default_interval = || check_timing::interval(&check.selected.settings.metadata).is_none();
-        if is_confirming && check.coverage.readiness && has_default_interval() && self.probes.waiting() == 0 {
-            self.advance_probe(now, id);
-        }
-    }
-
-    /// Proposes and logs the change of health that `verdict` has caused, and returns whether it did.
-    fn change_health(
-        &mut self,
-        id: TargetId,
-        subject: Subject<'_>,
-        healthy: bool,
-        verdict: &Verdict,
-    ) -> bool {
-        let reason = format!("{} {}", verdict.code, verdict.message);
-        if !self.set_health(id, subject, healthy, reason.trim()) {
-            return false;
-        }
-        let service = subject.service.key;
-        let address = subject.instance.address();
-        tracing::info!(
-            %service,
-            address,
-            healthy,
-            code = verdict.code,
-            reason = verdict.message,
-            "instance health changed"
-        );
-        true
     }
 }
 

@@ -1,0 +1,46 @@
+//! The results that a member could not propose, because it was not fresh.
+//!
+//! They are never proposed later, since the cluster may know better by then. Instead, their targets are
+//! probed again as soon as the member is fresh, so that an election delays no verdict by another `fall`
+//! intervals.
+
+use crate::naming::TargetId;
+use crate::plugin::Outcome;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub(super) struct DeferredResults {
+    targets: BTreeSet<TargetId>,
+    /// The health that targets have reached by their thresholds.
+    transitions: BTreeMap<TargetId, bool>,
+}
+
+impl DeferredResults {
+    pub(super) fn add(&mut self, id: TargetId) {
+        self.targets.insert(id);
+    }
+
+    pub(super) fn add_transition(&mut self, id: TargetId, healthy: bool) {
+        self.add(id);
+        self.transitions.insert(id, healthy);
+    }
+
+    /// Ends the transition of a target with its next conclusive verdict, and returns whether that agrees.
+    pub(super) fn take_if_repeated(&mut self, id: TargetId, outcome: Outcome) -> bool {
+        outcome != Outcome::Inconclusive && self.transitions.remove(&id) == Some(outcome.is_pass())
+    }
+
+    pub(super) fn remove(&mut self, id: TargetId) {
+        self.targets.remove(&id);
+        self.transitions.remove(&id);
+    }
+
+    pub(super) fn forget_transitions(&mut self) {
+        self.transitions.clear();
+    }
+
+    /// Returns the targets to probe again.
+    pub(super) fn take_targets(&mut self) -> BTreeSet<TargetId> {
+        std::mem::take(&mut self.targets)
+    }
+}

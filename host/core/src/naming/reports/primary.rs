@@ -1,0 +1,126 @@
+//! The primary of a service, as status, metrics and commands show it.
+
+use crate::facts;
+use crate::instance::Instance;
+use crate::naming::ServiceSnapshot;
+use crate::primary::ServerStanding;
+use crate::roles::{self, Role};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Maximum number of servers in [`PrimaryStatus::rivals`].
+const MAX_NAMED_RIVALS: usize = 10;
+
+/// The primary of a service that declares a single one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PrimaryStatus {
+    /// Whether the cluster keeps a record. It does once all members run 0.9.0 or later.
+    pub has_record: bool,
+    /// The recorded server. Null while the record is empty.
+    pub recorded: Option<ServerAddress>,
+    /// When it took the record, in milliseconds since the Unix epoch.
+    pub since: Option<u64>,
+    /// Whether writers get a primary.
+    pub is_working: bool,
+    /// The other enabled servers that accept writes, at most ten. Any of them is a conflict.
+    pub rivals: Vec<RivalServer>,
+}
+
+/// A server of a service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ServerAddress {
+    /// `ip:port`, or `[ip]:port` for IPv6.
+    pub address: String,
+    /// Its service cluster.
+    pub cluster_name: String,
+}
+
+/// A server that accepts writes, and is not the recorded primary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RivalServer {
+    /// The server.
+    #[serde(flatten)]
+    pub server: ServerAddress,
+    /// Whether it gets writers, as it did before the service had a record.
+    pub is_listed: bool,
+    /// Whether it has just been promoted, and so takes over if the recorded server fails or is demoted.
+    pub is_promoted: bool,
+}
+
+impl ServerAddress {
+    /// Parses an [`Instance::metadata_id`].
+    pub fn from_id(id: &str) -> Self {
+        let (address, cluster) = id.rsplit_once(':').unwrap_or((id, ""));
+        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+        let address = if host.contains(':') { format!("[{host}]:{port}") } else { address.to_owned() };
+        Self { address, cluster_name: cluster.to_owned() }
+    }
+}
+
+impl ServiceSnapshot {
+    fn declares_single_primary(&self) -> bool {
+        self.metadata.as_ref().is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
+    }
+
+    /// Returns the enabled instances that accept writes, and are not the recorded primary.
+    fn rivals(&self) -> Vec<&Arc<Instance>> {
+        match self.primary_record() {
+            Some(record) => {
+                let listed = record.rivals().filter_map(|(server, _)| self.instances.get_by_id(server));
+                listed.filter(|one| one.enabled).collect()
+            }
+            None => self.inferred_rivals(),
+        }
+    }
+
+    /// Without a record, all servers that act as a primary are rivals if there are several.
+    fn inferred_rivals(&self) -> Vec<&Arc<Instance>> {
+        let is_held_back =
+            |one: &Instance| one.enabled && Role::rejected(&one.metadata) == Some(Role::Primary);
+        let all = self.instances.iter().filter(|one| roles::is_listed_primary(one) || is_held_back(one));
+        let all: Vec<_> = all.collect();
+        let is_contested = all.len() > 1 && all.iter().any(|one| one.healthy);
+        if is_contested { all } else { Vec::new() }
+    }
+
+    /// Returns the confirmed primaries, if the service declares that it has one. While another writable
+    /// server is held back beside a listed primary, both count.
+    pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
+        self.declares_single_primary().then(|| {
+            let mut listed: Vec<_> =
+                self.instances.iter().filter(|one| roles::is_listed_primary(one)).collect();
+            let mut held_back = self.rivals();
+            held_back.retain(|one| !roles::is_listed_primary(one));
+            if listed.is_empty() || held_back.is_empty() {
+                listed.retain(|one| roles::is_confirmed_primary(one));
+                return listed;
+            }
+            [listed, held_back].concat()
+        })
+    }
+
+    /// Returns the state of its primary, if the service declares that it has one.
+    pub fn primary_status(&self) -> Option<PrimaryStatus> {
+        let record = self.primary_record();
+        let recorded = record.and_then(|record| record.primary());
+        let rival = |instance: &Arc<Instance>| {
+            let id = instance.metadata_id();
+            let standing = record.and_then(|record| record.servers().get(&id)).map(|known| known.standing);
+            RivalServer {
+                server: ServerAddress::from_id(&id),
+                is_listed: roles::is_listed_primary(instance),
+                is_promoted: standing == Some(ServerStanding::Promoted),
+            }
+        };
+        self.declares_single_primary().then(|| PrimaryStatus {
+            has_record: record.is_some(),
+            recorded: recorded.map(|recorded| ServerAddress::from_id(&recorded.server)),
+            since: recorded.map(|recorded| recorded.since.0),
+            is_working: self.instances.iter().any(|one| roles::is_listed_primary(one)),
+            rivals: self.rivals().into_iter().take(MAX_NAMED_RIVALS).map(rival).collect(),
+        })
+    }
+}

@@ -1,0 +1,317 @@
+//! The recorded primary of a service that declares a single one.
+//!
+//! 1. The cluster records one server as the primary, and writers get no other.
+//! 2. When it fails or is demoted, the record moves to a replica that has just been promoted.
+//! 3. Any other writable server gets no writers.
+//!
+//! Members only report what their probes saw. The record makes every decision as a part of the replicated
+//! state machine, so neither an old copy of the list nor two simultaneous probes can change the answer.
+//!
+//! A server is identified by its [`Instance::metadata_id`](crate::Instance::metadata_id).
+
+mod server;
+#[cfg(test)]
+mod tests;
+
+pub use server::{ServerObservation, ServerRecord, ServerStanding};
+
+use crate::roles::Role;
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The time for which a promotion beside a working primary still counts. Some tools promote before they
+/// demote.
+pub const PROMOTION_WINDOW: Millis = Millis::from_secs(5 * 60);
+/// The time for which the recorded server may be a replica before any writable server replaces it. A MySQL
+/// primary is read-only for a moment after every restart.
+pub const DEMOTION_GRACE: Millis = Millis::from_secs(60);
+/// Maximum number of servers in a record. Further ones get no calls.
+pub const MAX_SERVERS: usize = 1_000;
+
+/// A change of a [`PrimaryRecord`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PrimaryOp {
+    /// Creates the record from the published roles, unless it exists.
+    Start {
+        /// The healthy servers that have passed with a role. A service publishes none before it declares a
+        /// single primary.
+        passing: Vec<String>,
+    },
+    /// Applies the results of probes.
+    Report(Vec<RoleReport>),
+    /// Records this server, as an operator has decided.
+    Choose(String),
+}
+
+/// What a member has seen of one server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoleReport {
+    /// The server.
+    pub server: String,
+    /// Its [revision](PrimaryRecord::revision_of) when the probe started.
+    /// The report is ignored if that has changed, and the next probe repeats it.
+    pub revision: u64,
+    /// `None` if the server is no longer registered or checked.
+    pub observation: Option<ServerObservation>,
+    /// Whether its [wait](PrimaryRecord::wait_of) is over.
+    pub has_waited: bool,
+}
+
+/// A time after which the standing of a server changes.
+///
+/// The probing member measures it on its monotonic clock, so that no wrong date moves the writers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StandingWait {
+    /// The revision at which it began.
+    pub revision: u64,
+    /// Its length.
+    pub duration: Millis,
+}
+
+/// The server that has the record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedServer {
+    /// The server.
+    pub server: String,
+    /// When it took the record, since the Unix epoch.
+    pub since: Millis,
+}
+
+/// The primary of a service, and the standings of its servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PrimaryRecord {
+    primary: Option<RecordedServer>,
+    /// The servers that have reported a role.
+    servers: BTreeMap<String, ServerRecord>,
+    /// The latest revision of any server.
+    revision: u64,
+}
+
+/// An operator has chosen a server that was not last seen as an enabled primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the server is not an enabled server that accepts writes")]
+pub struct NotWritable;
+
+impl PrimaryRecord {
+    /// Creates a record from the servers as they were listed, each with whether it may have got writers.
+    pub fn new(at: Millis, servers: &[(String, ServerObservation, bool)]) -> Self {
+        // Beginning at the date, no report about an earlier record of the service matches.
+        let mut record = Self { revision: at.0, ..Self::default() };
+        let has_listed = servers.iter().any(|(_, _, is_listed)| *is_listed);
+        let mut servers: Vec<_> = servers.iter().collect();
+        servers.sort_by_key(|(_, _, is_listed)| !is_listed);
+        for (server, observation, is_listed) in servers.into_iter().take(MAX_SERVERS) {
+            let standing = match observation.role {
+                _ if *is_listed => ServerStanding::Inherited,
+                Some(Role::Replica) => ServerStanding::Replica,
+                _ if has_listed => ServerStanding::Excluded,
+                _ => ServerStanding::Unknown,
+            };
+            record.put(server, standing, *observation);
+        }
+        record.settle(at);
+        record
+    }
+
+    /// Returns the recorded server.
+    pub const fn primary(&self) -> Option<&RecordedServer> {
+        self.primary.as_ref()
+    }
+
+    /// Returns the servers that have reported a role.
+    pub const fn servers(&self) -> &BTreeMap<String, ServerRecord> {
+        &self.servers
+    }
+
+    /// Returns whether a server gets writers while it passes: it is recorded, or
+    /// [`ServerStanding::Inherited`].
+    pub fn admits(&self, server: &str) -> bool {
+        self.is_recorded(server)
+            || self.servers.get(server).is_some_and(|known| known.standing == ServerStanding::Inherited)
+    }
+
+    /// Returns the enabled, writable servers other than the recorded one. Any of them is a conflict.
+    pub fn rivals(&self) -> impl Iterator<Item = (&String, &ServerRecord)> {
+        self.servers
+            .iter()
+            .filter(|(server, known)| known.observation.is_writable() && !self.is_recorded(server))
+    }
+
+    /// Returns false if the check does not tell roles apart, so that the record restricts no list.
+    pub fn has_roles(&self) -> bool {
+        let observations = || self.servers.values().map(|known| known.observation);
+        let is_total_outage = !self.servers.is_empty() && observations().all(|one| !one.is_passing);
+        is_total_outage || observations().any(|one| one.role.is_some())
+    }
+
+    /// Returns the number that changes with everything that is recorded of a server; 0 if nothing is.
+    pub fn revision_of(&self, server: &str) -> u64 {
+        self.servers.get(server).map_or(0, |known| known.revision)
+    }
+
+    /// Returns the time after which the standing of a server changes, if nothing else happens.
+    pub fn wait_of(&self, server: &str) -> Option<StandingWait> {
+        let known = self.servers.get(server)?;
+        let is_replica = known.observation.role == Some(Role::Replica) && !known.observation.is_stale;
+        match known.standing {
+            ServerStanding::Promoted => {
+                Some(StandingWait { revision: known.standing_revision, duration: PROMOTION_WINDOW })
+            }
+            ServerStanding::Replica if is_replica && self.is_recorded(server) => {
+                Some(StandingWait { revision: known.revision, duration: DEMOTION_GRACE })
+            }
+            _ => None,
+        }
+    }
+
+    /// Applies a report, and moves the record if the rules say so. `at` is the date.
+    pub fn report(&mut self, report: &RoleReport, at: Millis) {
+        let RoleReport { server, revision, observation, has_waited } = report;
+        if self.revision_of(server) != *revision {
+            return;
+        }
+        let may_be_added = |one: &ServerObservation| one.role.is_some() && self.servers.len() < MAX_SERVERS;
+        match observation {
+            Some(observation) if self.servers.contains_key(server) || may_be_added(observation) => {
+                self.put(server, self.next_standing(server, *observation, *has_waited), *observation);
+            }
+            Some(_) => {}
+            None => {
+                self.servers.remove(server);
+                self.primary.take_if(|primary| primary.server == *server);
+            }
+        }
+        self.settle(at);
+    }
+
+    /// Records the server that an operator has chosen. No earlier promotion counts after that.
+    ///
+    /// # Errors
+    /// Fails unless the server was last seen as an enabled primary, because writers would have none.
+    pub fn choose(&mut self, server: &str, at: Millis) -> Result<(), NotWritable> {
+        self.servers.get(server).filter(|known| known.observation.is_writable()).ok_or(NotWritable)?;
+        if !self.is_recorded(server) {
+            self.hand_over(server, at);
+        }
+        self.exclude(|known| matches!(known.standing, ServerStanding::Promoted | ServerStanding::Inherited));
+        Ok(())
+    }
+
+    fn is_recorded(&self, server: &str) -> bool {
+        self.primary.as_ref().is_some_and(|primary| primary.server == server)
+    }
+
+    fn recorded(&self) -> Option<&ServerRecord> {
+        self.servers.get(&self.primary.as_ref()?.server)
+    }
+
+    fn with_standing(&self, standing: ServerStanding) -> impl Iterator<Item = (&String, &ServerRecord)> {
+        self.servers.iter().filter(move |(_, known)| known.standing == standing)
+    }
+
+    fn has_working_primary(&self) -> bool {
+        let inherited = self.with_standing(ServerStanding::Inherited).map(|(_, known)| known);
+        self.recorded().into_iter().chain(inherited).any(|known| known.observation.keeps_the_record())
+    }
+
+    fn next_standing(
+        &self,
+        server: &str,
+        observation: ServerObservation,
+        has_waited: bool,
+    ) -> ServerStanding {
+        use ServerStanding::{Demoted, Excluded, Promoted, Recorded, Replica, Unknown};
+        let standing = self.servers.get(server).map_or(Unknown, |known| known.standing);
+        let is_recorded = self.is_recorded(server);
+        match (standing, observation.role.filter(|_| !observation.is_stale)) {
+            (Replica, Some(Role::Replica)) if is_recorded && has_waited => Demoted,
+            (Demoted, Some(Role::Replica)) => Demoted,
+            (_, Some(Role::Replica)) => Replica,
+            (_, Some(Role::Primary)) if is_recorded => Recorded,
+            (Replica, Some(Role::Primary)) => Promoted,
+            (Promoted, _) if has_waited && self.has_working_primary() => Excluded,
+            _ => standing,
+        }
+    }
+
+    /// Makes the changes that follow from the standings and the latest observations.
+    fn settle(&mut self, at: Millis) {
+        let is_inherited = |known: &ServerRecord| known.standing == ServerStanding::Inherited;
+        let works = |known: &ServerRecord| known.observation.is_writable() && known.observation.is_passing;
+        if self.servers.values().any(|known| is_inherited(known) && works(known)) {
+            self.exclude(|known| {
+                is_inherited(known) && !(known.observation.is_passing && known.observation.is_enabled)
+            });
+        }
+        // Each round uses up the standing of a server, so this ends.
+        while let Some(successor) = self.successor().cloned() {
+            self.hand_over(&successor, at);
+        }
+    }
+
+    /// Returns the server that takes the record now.
+    fn successor(&self) -> Option<&String> {
+        let mut inherited = self.with_standing(ServerStanding::Inherited);
+        if let Some((server, known)) = inherited.next() {
+            let may_be_a_replica = known.observation == ServerObservation::PASSING;
+            return (inherited.next().is_none() && !may_be_a_replica).then_some(server);
+        }
+        if self.has_working_primary() {
+            return None;
+        }
+        let first = |standing| {
+            let confirmed =
+                self.rivals().filter(|(_, one)| one.standing == standing && !one.observation.is_stale);
+            confirmed.min_by_key(|(_, one)| (!one.observation.is_passing, one.standing_revision))
+        };
+        let only_writable = || {
+            let mut rivals = self.rivals();
+            rivals.next().filter(|(_, only)| !only.observation.is_stale && rivals.next().is_none())
+        };
+        let found = first(ServerStanding::Promoted).or_else(|| match self.recorded() {
+            None => first(ServerStanding::Unknown),
+            // Patroni may elect a former primary that no probe has seen as a replica.
+            Some(recorded) if recorded.standing == ServerStanding::Demoted => only_writable(),
+            Some(_) => None,
+        });
+        found.map(|(server, _)| server)
+    }
+
+    fn hand_over(&mut self, successor: &str, at: Millis) {
+        let former = self.primary.replace(RecordedServer { server: successor.to_owned(), since: at });
+        if let Some(RecordedServer { server, .. }) = former {
+            let was_writable =
+                self.servers.get(&server).is_some_and(|one| one.standing == ServerStanding::Recorded);
+            let standing = if was_writable { ServerStanding::Excluded } else { ServerStanding::Replica };
+            self.set_standing(&server, standing);
+        }
+        self.set_standing(successor, ServerStanding::Recorded);
+    }
+
+    fn exclude(&mut self, is_excluded: impl Fn(&ServerRecord) -> bool) {
+        let excluded = self.servers.iter().filter(|(_, known)| is_excluded(known));
+        for server in excluded.map(|(server, _)| server.clone()).collect::<Vec<_>>() {
+            self.set_standing(&server, ServerStanding::Excluded);
+        }
+    }
+
+    fn set_standing(&mut self, server: &str, standing: ServerStanding) {
+        if let Some(observation) = self.servers.get(server).map(|known| known.observation) {
+            self.put(server, standing, observation);
+        }
+    }
+
+    /// Stores a server with a new revision, unless nothing changes.
+    fn put(&mut self, server: &str, standing: ServerStanding, observation: ServerObservation) {
+        let unchanged = self.servers.get(server).filter(|known| known.standing == standing);
+        if unchanged.is_some_and(|known| known.observation == observation) {
+            return;
+        }
+        let revision = self.revision.wrapping_add(1);
+        let standing_revision = unchanged.map_or(revision, |known| known.standing_revision);
+        self.revision = revision;
+        self.servers
+            .insert(server.to_owned(), ServerRecord { standing, observation, revision, standing_revision });
+    }
+}
