@@ -171,6 +171,7 @@ types! {
         /// failures hide none. `batches-skipped`: a check leaves out instances that are registered in a
         /// batch. `service-unverified`: newcomers are listed because their check gives no verdicts.
         /// `service-unchecked`, `service-flapping` and `service-warning`: see its `concerns`.
+        /// `service-writable-replicas`: see `passesWritableReplicas`.
         /// The other codes are for a service that declares a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
@@ -293,6 +294,7 @@ problem_codes! {
     ServiceDegraded: Service,
     ServiceEmpty: Service,
     ServiceUnverified: Service,
+    ServiceWritableReplicas: Service,
     MemberNotReady: Member,
     CommandsQuarantined: Member,
     DiskLow: Member,

@@ -7,7 +7,7 @@ use crate::naming::{CheckSource, EffectiveCheck, HealthChecker, InstanceOrigin, 
 use muster_core::access::LoginEnded;
 use muster_core::concern::Concern;
 use muster_core::incidents::CauseCount;
-use muster_core::naming::{HealthSummary, InstanceCause};
+use muster_core::naming::{HealthSummary, InstanceCause, PrimaryStatus};
 use muster_core::plugin::Outcome;
 use muster_core::{Metadata, ServiceKey};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -73,6 +73,13 @@ types! {
         pub subscribers: usize,
         /// The checker types that probe its instances.
         pub checkers: BTreeSet<String>,
+        /// Present if the service declares a single primary.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub primary: Option<PrimaryStatus>,
+        /// Whether it does so, and has a `MYSQL` check for writers that passes a replica which accepts
+        /// writes.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub passes_writable_replicas: bool,
         /// The instances that were lost in the last hour, and not replaced. They are not in `total`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub lost: usize,

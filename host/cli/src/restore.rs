@@ -7,6 +7,7 @@ use muster_access::key_backup;
 use muster_base::secret::Secret;
 use muster_base::shell;
 use muster_core::ServiceKey;
+use muster_core::naming::ServerAddress;
 use muster_core::persist::RowChange;
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
@@ -67,6 +68,7 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     drop(lock);
     print_line(&as_text(&data_dir, &restored, &progress));
     warn_of_disabled(&restored.disabled);
+    warn_of_primaries(&restored.primaries);
     Ok(exit::OK)
 }
 
@@ -78,12 +80,22 @@ fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
     }
     for (service, id) in instances.iter().take(MAX_NAMED_INSTANCES) {
         let service = shell::select(service.namespace(), service.group(), service.name());
-        let (address, cluster) = id.rsplit_once(':').unwrap_or((id, ""));
-        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-        let address = if host.contains(':') { format!("[{host}]:{port}") } else { address.to_owned() };
-        let [cluster, address] = [cluster, &address].map(shell::quote);
+        let ServerAddress { address, cluster_name } = ServerAddress::from_id(id);
+        let [cluster, address] = [&cluster_name, &address].map(|text| shell::quote(text));
         warn(format!(
             "to undo, once it is registered: muster instance enable --cluster {cluster} {service} {address}"
+        ));
+    }
+}
+
+/// Names the primaries that the backup records. After a later failover, writers would get the former one.
+fn warn_of_primaries(primaries: &[(ServiceKey, String)]) {
+    for (service, id) in primaries {
+        let service = shell::select(service.namespace(), service.group(), service.name());
+        let address = ServerAddress::from_id(id).address;
+        warn(format!(
+            "the backup records {address} as a primary. If it has been replaced since, stop or demote it \
+             before you start the node, and check `muster service primary {service}`"
         ));
     }
 }

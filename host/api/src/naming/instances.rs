@@ -85,6 +85,14 @@ types! {
         pub fields: Option<String>,
     }
 
+    /// Record an instance as the primary of a service that declares a single one.
+    ///
+    /// Its check must have seen it accept writes. No earlier promotion of another server counts afterwards.
+    pub struct ChoosePrimary {
+        #[serde(flatten)]
+        pub instance: InstanceParams,
+    }
+
     /// List the instances of a service cluster with their actual health, including disabled ones.
     pub struct ListInstances {
         #[serde(flatten)]

@@ -37,6 +37,7 @@ routes! {
     UpdateService: Put "/v3/admin/ns/service", Write Services => String;
     DeleteService: Delete "/v3/admin/ns/service", Write Services => String;
     ValidateServiceChange: Post "/v3/admin/muster/services/validate", Read Services => String;
+    ChoosePrimary: Post "/v3/admin/muster/services/primary", Write Services => String;
     ListNacosServices: Get "/v3/admin/ns/service/list", Read Services => Page<ListedNacosService>;
     ListNacosSubscribers: Get "/v3/admin/ns/service/subscribers", Read Services => NacosSubscriberPage;
     ListSelectorTypes: Get "/v3/admin/ns/service/selector/types", Read Services => Vec<String>;

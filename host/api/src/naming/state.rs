@@ -6,7 +6,7 @@ use muster_core::check_state::CheckState;
 use muster_core::concern::{Concern, ConcernKind};
 use muster_core::instance::{Instance, Overlay};
 use muster_core::instance_health::Health;
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{PrimaryStatus, ServiceSnapshot};
 
 types! {
     /// Get a service with its checks and all instances.
@@ -43,6 +43,9 @@ types! {
         /// A name that is valid in URLs, if this node serves the service over DNS.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub dns_name: Option<String>,
+        /// Present if the service declares a single primary.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub primary: Option<PrimaryStatus>,
         /// One for each service cluster that has instances or stored settings.
         pub checks: Vec<EffectiveCheck>,
         pub instances: I,

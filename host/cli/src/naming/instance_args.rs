@@ -20,7 +20,7 @@ pub(crate) struct InstanceArgs {
     pub(super) cluster: Option<String>,
 }
 
-fn address(text: &str) -> Result<(String, u16), &'static str> {
+pub(super) fn address(text: &str) -> Result<(String, u16), &'static str> {
     parse_address(text).ok_or("expected HOST:PORT or [IPV6]:PORT")
 }
 
@@ -36,12 +36,12 @@ impl InstanceArgs {
         format!("muster instance {action}{cluster} {} {}", client.arguments(), quote(&self.label()))
     }
 
+    fn selector(&self) -> InstanceSelector<'_> {
+        InstanceSelector { address: &self.address, cluster: self.cluster.as_deref() }
+    }
+
     pub(super) fn matching<'a>(&self, state: &'a ServiceContents) -> Vec<&'a InstanceState> {
-        let matches = |instance: &&InstanceState| {
-            (&instance.ip, instance.port) == (&self.address.0, self.address.1)
-                && self.cluster.as_ref().is_none_or(|cluster| *cluster == instance.cluster_name)
-        };
-        state.instances.iter().filter(matches).collect()
+        self.selector().matching(state)
     }
 
     pub(super) fn find<'a>(
@@ -49,8 +49,33 @@ impl InstanceArgs {
         client: &ServiceClient<'_>,
         state: &'a ServiceContents,
     ) -> Result<&'a InstanceState, Failure> {
+        self.selector().find(client, state)
+    }
+}
+
+/// An address, and optionally its service cluster.
+#[derive(Clone, Copy)]
+pub(super) struct InstanceSelector<'s> {
+    pub(super) address: &'s (String, u16),
+    pub(super) cluster: Option<&'s str>,
+}
+
+impl InstanceSelector<'_> {
+    fn matching(self, state: &ServiceContents) -> Vec<&InstanceState> {
+        let matches = |instance: &&InstanceState| {
+            (&instance.ip, instance.port) == (&self.address.0, self.address.1)
+                && self.cluster.is_none_or(|cluster| cluster == instance.cluster_name)
+        };
+        state.instances.iter().filter(matches).collect()
+    }
+
+    pub(super) fn find<'a>(
+        self,
+        client: &ServiceClient<'_>,
+        state: &'a ServiceContents,
+    ) -> Result<&'a InstanceState, Failure> {
         let service = client.label();
-        let address = self.label();
+        let address = format_address(&self.address.0, self.address.1);
         match self.matching(state)[..] {
             [instance] => Ok(instance),
             [] => Err(Failure::failed(format!(

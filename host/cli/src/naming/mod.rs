@@ -9,6 +9,7 @@ mod drain;
 mod dry_run;
 pub(super) mod instance;
 mod instance_args;
+mod primary;
 mod retire;
 pub(super) mod service;
 mod service_check;

@@ -1,7 +1,7 @@
 //! `muster service`: manages services.
 
 use super::check_text::{self, settings_text};
-use super::{dry_run, retire, service_check, service_list, watch};
+use super::{dry_run, primary, retire, service_check, service_list, watch};
 use crate::columns::table;
 use crate::explain::check_source;
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -81,6 +81,12 @@ pub(crate) enum Command {
     /// `muster plugin inspect TYPE` lists the settings of a type.
     /// Example: muster service check files HTTP path=/health --interval 10s
     Check(service_check::CheckArgs),
+    /// Show or set the recorded primary of a service that has --single-primary
+    ///
+    /// Without an address, it exits with 1 if another server accepts writes too. With an address, writers get
+    /// that server from then on. Muster neither promotes nor fences a server. Example: muster service primary
+    /// orders-db 10.0.0.22:5432
+    Primary(primary::PrimaryArgs),
     /// Print the instances of a service, then every change
     ///
     /// Polls every second until it is interrupted, so it may miss a shorter change.
@@ -104,7 +110,7 @@ pub(crate) struct ServiceChanges {
     /// Comma-separated facts of the check to export as metrics; "" for none
     #[arg(long, value_name = "NAMES", value_parser = fact_list)]
     metrics: Option<String>,
-    /// Declare that exactly one instance is the primary: publishes the fact role, and warns of two or none
+    /// Declare that exactly one instance is the primary: the cluster records it, and writers get no other
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     single_primary: Option<bool>,
     /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy
@@ -145,8 +151,9 @@ impl ServiceChanges {
 }
 
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
-    let result = runtime()?.block_on(async {
-        match command {
+    runtime()?.block_on(async {
+        let result = match command {
+            Command::Primary(arguments) => return primary::run(arguments).await,
             Command::List { scope, pattern, output } => service_list::run(scope, pattern, *output).await,
             Command::Show { service, output } => show(service, *output).await,
             Command::Create { service, ephemeral, changes } => create(service, *ephemeral, changes).await,
@@ -157,9 +164,9 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Retire { service, keep } => retire::run(service, *keep).await,
             Command::Check(arguments) => service_check::run(arguments).await,
             Command::Watch { service, output } => watch::run(&service.client().await?, *output).await,
-        }
-    });
-    result.map(|()| exit::OK)
+        };
+        result.map(|()| exit::OK)
+    })
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
@@ -175,6 +182,8 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
         ("metadata", or_dash(pairs(&state.metadata))),
     ];
     let summary = summary.into_iter().chain(state.dns_name.clone().map(|name| ("dns-name", name)));
+    let recorded = state.primary.as_ref().and_then(|primary| primary.recorded.as_ref());
+    let summary = summary.chain(recorded.map(|server| ("primary", server.address.clone())));
     let summary: Vec<_> = summary.map(|(name, text)| vec![name.into(), text]).collect();
     print_line(&format!("{}\n", table(&summary)));
     let checks = state.checks.iter().map(|check| check_cells(check, state.ephemeral));

@@ -34,6 +34,7 @@ impl Impact {
             | Code::BatchesSkipped
             | Code::ServiceMultiplePrimaries
             | Code::ServiceNoPrimary
+            | Code::ServiceWritableReplicas
             | Code::ServiceDegraded
             | Code::ServiceEmpty
             | Code::ConfigStale

@@ -52,6 +52,7 @@ pub(crate) fn of(
     let mut health = snapshot.summary(protection, view.of(snapshot));
     health.may_be_empty &= emptied_at.is_none();
     let since = oldest.map_or(emptied_at, |outage| outage.is_exact.then_some(outage.since));
+    let primary = snapshot.primary_status();
     ServiceSummary {
         name: ServiceName(snapshot.key.clone()),
         removed: false,
@@ -59,6 +60,8 @@ pub(crate) fn of(
         health,
         subscribers: view.subscribers.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
+        passes_writable_replicas: primary.is_some() && passes_writable_replicas(snapshot, rules),
+        primary,
         lost: outages.iter().filter(|outage| outage.is_lost).count(),
         since: since.map(|since| since.0),
         cause: count_causes(outages).into_iter().next(),
@@ -95,6 +98,21 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
     }
     let checks = snapshot.clusters().into_keys().flat_map(|name| snapshot.checks_of(rules, name));
     checks.filter(|check| is_probed(snapshot, check)).map(|check| check.settings.checker.kind).collect()
+}
+
+/// Returns whether the bundled `MYSQL` check is used for writers, and passes a replica that accepts writes.
+/// It reports such a server as a replica, so the recorded primary does not keep it from them.
+fn passes_writable_replicas(snapshot: &ServiceSnapshot, rules: &CheckRules) -> bool {
+    let mut checks = snapshot.clusters().into_keys().flat_map(|name| snapshot.checks_of(rules, name));
+    checks.any(|check| {
+        let checker = &check.settings.checker;
+        let setting =
+            |name: &str| checker.settings.get(name).map(String::as_str).filter(|text| !text.is_empty());
+        let is_for_writers = setting("mode").map_or(setting("cmd").is_none(), |mode| mode == "master");
+        checker.kind == "MYSQL"
+            && is_for_writers
+            && matches!(setting("writable-replica"), None | Some("warn"))
+    })
 }
 
 /// Returns the services that the caller may read in `namespaceId`, or in all namespaces, sorted.

@@ -11,6 +11,7 @@ mod filters;
 mod imported;
 mod labels;
 mod overrides;
+mod primary;
 mod registrations;
 pub(super) mod seeds;
 mod service_state;
@@ -34,6 +35,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     explain::routes(table);
     imported::routes(table);
     overrides::routes(table);
+    primary::routes(table);
     registrations::routes(table);
     seeds::routes(table);
     service_state::routes(table);

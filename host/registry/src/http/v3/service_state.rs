@@ -98,6 +98,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
         metadata: pairs(&stored.metadata),
         selector: (&stored.selector).into(),
         dns_name: call.app.published().dns_name(&key),
+        primary: snapshot.primary_status(),
         checks: checks(call, &snapshot),
         instances: Instances { snapshot, registered, overridden, origins, concerns: concerns.value },
         missing_members: missing_members(concerns.missing),

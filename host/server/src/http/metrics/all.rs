@@ -48,6 +48,8 @@ metrics! { CURRENT:
         "Services that are down, unless they were stopped in order; absent while the data is not current";
     SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
         "Always 1: a service that is down; at most 1,000 services";
+    PRIMARY_PROBLEM = Gauge "muster_service_primary_problem" ["namespace", "group", "service", "problem"]
+        "Always 1: a service with a single primary has a `conflict`, or `no-primary`; at most 1,000 series";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" []
         "Subscriptions of clients";
     CLIENTS = Gauge "muster_clients" []

@@ -1,4 +1,4 @@
-//! The metrics of unhealthy instances, and of services that are down.
+//! The metrics of unhealthy instances, of services that are down, and of their primaries.
 
 use super::all;
 use super::text::Scrape;
@@ -8,7 +8,7 @@ use muster_registry::http::survey::StateView;
 use muster_registry::naming::PublishedServices;
 use std::collections::BTreeSet;
 
-/// Maximum number of series of `muster_service_down`.
+/// Maximum number of series of a metric that names services.
 const MAX_NAMED_SERVICES: usize = 1_000;
 
 #[derive(Default)]
@@ -18,6 +18,7 @@ pub(super) struct HealthTotals {
     down: BTreeSet<ServiceKey>,
     /// Those of `down` that were not stopped in order.
     failed: usize,
+    primary_problems: BTreeSet<(ServiceKey, &'static str)>,
 }
 
 impl HealthTotals {
@@ -32,6 +33,12 @@ impl HealthTotals {
             if state == ServiceState::Down && totals.down.insert(service.key.clone()) {
                 totals.failed += usize::from(states.has_failed(&service));
             }
+            if let Some(primary) = service.primary_status() {
+                let problems =
+                    [(!primary.rivals.is_empty(), "conflict"), (!primary.is_working, "no-primary")];
+                let present = problems.into_iter().filter(|(is_present, _)| *is_present);
+                totals.primary_problems.extend(present.map(|(_, problem)| (service.key.clone(), problem)));
+            }
         }
         Some(totals)
     }
@@ -42,6 +49,10 @@ impl HealthTotals {
         let mut series = scrape.metric(&all::SERVICE_DOWN);
         for service in self.down.iter().take(MAX_NAMED_SERVICES) {
             series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
+        }
+        let mut series = scrape.metric(&all::PRIMARY_PROBLEM);
+        for (service, problem) in self.primary_problems.iter().take(MAX_NAMED_SERVICES) {
+            series.add(&[service.namespace(), service.group(), service.name(), problem], 1_u8);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Problems of services and of configuration listeners.
 
+use super::primaries;
 use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Problem, ProblemText, Subject};
 use muster_api::overview::ProblemCode as Code;
@@ -18,7 +19,8 @@ pub(crate) fn of_service(service: &ServiceSummary, since: impl Fn() -> Option<Mi
     let problems = [
         of_state(service).map(dated),
         of_failures(service).map(dated),
-        of_primaries(service),
+        primaries::of_primary(service),
+        primaries::of_writable_replicas(service),
         of_batches(service),
         of_unverified(service),
     ];
@@ -105,26 +107,6 @@ fn of_failures(service: &ServiceSummary) -> Option<Problem> {
     Some(service_problem(service, code, &state, &advice))
 }
 
-/// Returns the problem of a service that declares a single primary, and has none or several.
-fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
-    let primaries = service.health.primaries?;
-    let list = format!("muster instance list {}", arguments(service));
-    let (code, state, advice) = match primaries {
-        0 => (
-            Code::ServiceNoPrimary,
-            "has no confirmed primary".to_owned(),
-            format!("see the roles with `{list}`; promote a replica, or fix the check"),
-        ),
-        1 => return None,
-        count => (
-            Code::ServiceMultiplePrimaries,
-            format!("has {count} primaries"),
-            format!("see which with `{list}`; demote, stop or disable all but one"),
-        ),
-    };
-    Some(service_problem(service, code, &state, &advice))
-}
-
 /// Returns the problem of a service whose newcomers get calls although their check has given no verdict.
 fn of_unverified(service: &ServiceSummary) -> Option<Problem> {
     let count = service.health.unverified?;
@@ -150,12 +132,12 @@ fn of_batches(service: &ServiceSummary) -> Option<Problem> {
     })
 }
 
-fn arguments(service: &ServiceSummary) -> String {
+pub(super) fn arguments(service: &ServiceSummary) -> String {
     let key = &service.name.0;
     shell::select(key.namespace(), key.group(), key.name())
 }
 
-fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
+pub(super) fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
     let key = &service.name.0;
     let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
     Problem::new(

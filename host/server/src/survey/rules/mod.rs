@@ -6,6 +6,7 @@ mod group;
 mod member;
 mod plugin_files;
 mod plugins;
+mod primaries;
 
 pub(crate) use clients::{of_configs, of_service};
 pub(crate) use group::of_quorum;
