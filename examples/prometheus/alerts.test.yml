@@ -539,3 +539,48 @@ tests:
               runbook: operations/monitoring.html#plugins-that-keep-failing
               description: Its receiver gets no messages about outages. Run `muster status` for the cause.
       - {eval_time: 8m, alertname: MusterHookFails, exp_alerts: []}
+
+  # Member a restarts during the conflict. The recorded server fails after three minutes, and an operator records
+  # the other one after five.
+  - name: a conflict and the lack of a primary each raise one alert for the cluster
+    interval: 15s
+    input_series:
+      - series: muster_service_primary_problem{instance="a", namespace="prod", group="G", service="orders-db", problem="conflict"}
+        values: 1x5 stale _x3 1x9 stale
+      - series: muster_service_primary_problem{instance="b", namespace="prod", group="G", service="orders-db", problem="conflict"}
+        values: 1x19 stale
+      - series: muster_service_primary_problem{instance="a", namespace="prod", group="G", service="orders-db", problem="no-primary"}
+        values: _x12 1x7 stale
+      - series: muster_service_primary_problem{instance="b", namespace="prod", group="G", service="orders-db", problem="no-primary"}
+        values: _x12 1x7 stale
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MusterPrimaryConflict
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders-db}
+            exp_annotations:
+              summary: orders-db has a server that accepts writes and is not its recorded primary
+              runbook: operations/database-checks.html#resolve-a-conflict
+              description: Run `muster service primary orders-db -n prod --group G`. Demote, stop or disable all but the right server.
+      - {eval_time: 2m, alertname: MusterNoPrimary, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MusterNoPrimary
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: prod, group: G, service: orders-db}
+            exp_annotations:
+              summary: orders-db has no working primary
+              runbook: operations/database-checks.html#what-happens-in-a-failover
+              description: Run `muster service primary orders-db -n prod --group G`. Start the recorded server, promote a replica, or record a server that accepts writes.
+      - {eval_time: 5m, alertname: MusterPrimaryConflict, exp_alerts: []}
+      - {eval_time: 5m, alertname: MusterNoPrimary, exp_alerts: []}
+
+  - name: a switchover raises no alert
+    interval: 15s
+    input_series:
+      - series: muster_service_primary_problem{instance="a", namespace="prod", group="G", service="orders-db", problem="conflict"}
+        values: 1x2 stale
+      - series: muster_service_primary_problem{instance="a", namespace="prod", group="G", service="orders-db", problem="no-primary"}
+        values: _x3 1x2 stale
+    alert_rule_test:
+      - {eval_time: 30s, alertname: MusterPrimaryConflict, exp_alerts: []}
+      - {eval_time: 75s, alertname: MusterNoPrimary, exp_alerts: []}

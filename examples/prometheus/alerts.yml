@@ -192,6 +192,26 @@ groups:
           summary: "{{ $value }} services are down; look for a shared dependency or a wrong check binding"
           runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
 
+      # A member that is not current omits this metric. The minute covers a switchover that promotes first.
+      - alert: MusterPrimaryConflict
+        expr: max without (instance, pod, problem) (muster_service_primary_problem{problem="conflict"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has a server that accepts writes and is not its recorded primary"
+          runbook: operations/database-checks.html#resolve-a-conflict
+          description: "Run `muster service primary {{ $labels.service }} -n {{ $labels.namespace }} --group {{ $labels.group }}`. Demote, stop or disable all but the right server."
+
+      # Unlike MusterServiceDown, this also fires while replicas pass the check.
+      - alert: MusterNoPrimary
+        expr: max without (instance, pod, problem) (muster_service_primary_problem{problem="no-primary"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has no working primary"
+          runbook: operations/database-checks.html#what-happens-in-a-failover
+          description: "Run `muster service primary {{ $labels.service }} -n {{ $labels.namespace }} --group {{ $labels.group }}`. Start the recorded server, promote a replica, or record a server that accepts writes."
+
       # The node has already waited for 10 to 30 s.
       - alert: MusterCheckWithoutVerdicts
         expr: sum without (instance, pod) (muster_health_unchecked) > 0
