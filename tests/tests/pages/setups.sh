@@ -104,6 +104,13 @@ setup_link() {
 # A PostgreSQL primary and its streaming replica, which session.rs starts.
 setup_replication() { :; }
 
+# Promotes that replica. Its superuser logs in only through the socket, whose directory session.rs has chosen.
+promote_replica() {
+    local socket
+    socket=$(grep -m 1 -o '/.*/\.s\.PGSQL\.5433$' /proc/net/unix)
+    psql --no-psqlrc -h "$(dirname "$socket")" -p 5433 -U postgres -c 'SELECT pg_promote()'
+}
+
 # A ZooKeeper server, and the page's first script as zookeeper.rhai.
 setup_zookeeper() {
     cp page/rhai zookeeper.rhai
