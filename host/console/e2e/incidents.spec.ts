@@ -152,6 +152,49 @@ test('a replica that the check rejects is no problem', async ({ page }) => {
   await saveBothSizes(page, 'replica');
 });
 
+test('a conflict of primaries names the recorded server, the other one and the command', async ({ page }) => {
+  const node = await startNode(['health.timeout = "10s"']);
+  stops.push(() => page.goto('about:blank').finally(node.stop));
+  const post = async (path: string, form: Record<string, string | number | boolean>): Promise<void> =>
+    expect(await page.request.post(`${node.url}v3/admin/${path}`, { form })).toBeOK();
+  const form = { serviceName: 'cache', clusterName: 'DEFAULT', ephemeral: false };
+  const healthChecker = JSON.stringify({ type: 'REDIS', role: 'primary' });
+  const cluster = { ...form, checkPort: 80, useInstancePort4Check: true, healthChecker };
+  await post('ns/service', { ...form, metadata: 'muster.single-primary=true' });
+  await expect(await page.request.put(`${node.url}v3/admin/ns/cluster`, { form: cluster })).toBeOK();
+  const first = { ...form, ip: '127.0.0.1', port: await startRedis('master') };
+  const second = { ...first, port: await startRedis('master') };
+  const recorded = (port: number): RegExp => new RegExp(`Recorded primary: 127.0.0.1:${port}, since \\d`);
+  const rival = (port: number): string => `Writable, but not recorded: 127.0.0.1:${port}`;
+  const command = 'muster service primary cache -n public';
+  const heading = page.locator('.heading');
+  const notice = page.locator('.notice').filter({ hasText: 'cache has a conflict of primaries' });
+
+  await post('ns/instance', first);
+  await page.goto(`${node.url}#/services/detail?ns=public&group=DEFAULT_GROUP&name=cache`);
+  await expect(heading).toContainText(recorded(first.port), { timeout: 90_000 });
+  await expect(notice).toHaveCount(0);
+
+  await post('ns/instance', second);
+  await expect(notice).toContainText(rival(second.port));
+  await expect(notice).toContainText(command);
+  await expectAccessible(page);
+  await saveBothSizes(page, 'primary-conflict');
+
+  await post('muster/services/primary', second);
+  await expect(heading).toContainText(recorded(second.port));
+  await expect(notice).toContainText(rival(first.port));
+
+  await page.goto(node.url);
+  const main = page.getByRole('main');
+  await expect(main).toContainText('cache has a conflict of primaries');
+  await expect(main).toContainText(recorded(second.port));
+  await expect(main).toContainText(`${rival(first.port)} · ${command}`);
+  await page.getByRole('button', { name: 'English' }).click();
+  await expect(main).toContainText(`可写但未被记录：127.0.0.1:${first.port}`);
+  await screenshot(page, 'primary-conflict-overview-zh');
+});
+
 test('blind checks, warnings and flapping are named although no instance is unhealthy', async ({ page }) => {
   const statuses = [200, 503, 200, 503, 200, 503];
   const server = createServer((_, response) => response.writeHead(statuses.shift() ?? 200).end());

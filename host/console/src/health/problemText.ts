@@ -54,9 +54,13 @@ export const problems = {
     (name: string) => `${name} has no confirmed primary`,
     (name) => `${name} 没有已确认的主实例`,
   ),
-  multiplePrimaries: tr(
-    (name: string, count: number) => `${name} has ${count} primaries`,
-    (name, count) => `${name} 有 ${count} 个主实例`,
+  primaryConflict: tr(
+    (name: string) => `${name} has a conflict of primaries`,
+    (name) => `${name} 存在主实例冲突`,
+  ),
+  writableReplicas: tr(
+    (name: string) => `The check of ${name} also passes a replica that accepts writes`,
+    (name) => `${name} 的检查也会放行可写的从实例`,
   ),
   noQuorum: tr(
     (since: Since) => `The cluster ${en(since, 'has no quorum', 'has had no quorum')}`,

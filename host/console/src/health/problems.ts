@@ -3,8 +3,9 @@ import { dotted, time } from '../lib/format';
 import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
 import { href } from '../lib/router';
 import type { Tone } from '../ui/tone';
+import { primaryText, recordText, writersText } from './primary';
 import { namedProblems, problems } from './problemText';
-import { concernText, failureText, lacksInstances, retireCommand } from './services';
+import { concernText, failureText, lacksInstances, serviceCommand } from './services';
 import { health } from './text';
 
 export interface Described {
@@ -16,9 +17,15 @@ export interface Described {
 }
 
 function serviceDetail(code: string, service: Schemas['ServiceSummary']): string | undefined {
-  const { concerns, cause, total } = service;
+  const { concerns, cause, total, primary } = service;
+  if (primary && ['service-multiple-primaries', 'service-no-primary'].includes(code))
+    return dotted(recordText(primary), writersText(primary), serviceCommand('primary', service));
+  if (code === 'service-writable-replicas') return primaryText.setWritableReplica;
   if (['service-down', 'service-empty'].includes(code) && lacksInstances(service))
-    return dotted(cause ? failureText(cause) : health.lack(total), `${health.retire} ${retireCommand(service)}`);
+    return dotted(
+      cause ? failureText(cause) : health.lack(total),
+      `${health.retire} ${serviceCommand('retire', service)}`,
+    );
   const concern = concerns?.find(({ kind }) => code === `service-${kind}`);
   if (concern) return dotted(health.instanceCount(concern.instances), concernText(concern));
   return cause ? failureText(cause) : undefined;
@@ -28,14 +35,15 @@ export function describeProblem(problem: Schemas['Problem']): Described {
   const since = problem.since ? time(problem.since) : '';
   const tone = problem.severity === 'critical' ? 'bad' : 'warning';
   if ('service' in problem) {
-    const { serviceName, total, disabled, healthy, standby, subscribers, primaries } = problem.service;
+    const { serviceName, total, disabled, healthy, standby, subscribers } = problem.service;
     const expected = total - disabled - (standby ?? 0);
     const failing = problems.failing(serviceName, expected - healthy, expected, since);
     const titles = {
       'service-down': problems.down(serviceName),
       'service-empty': problems.empty(serviceName, subscribers),
       'service-no-primary': problems.noPrimary(serviceName),
-      'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),
+      'service-multiple-primaries': problems.primaryConflict(serviceName),
+      'service-writable-replicas': problems.writableReplicas(serviceName),
       'service-protected': problems.protected(serviceName),
       'service-spared': problems.spared(serviceName),
       'service-unverified': problems.unverified(serviceName),

@@ -3,6 +3,7 @@ import type { Schemas } from '../api/client';
 import { dotted, shellQuote, time } from '../lib/format';
 import { label } from '../lib/i18n';
 import { causeText } from './causeText';
+import { primaryProblem, primaryText } from './primary';
 import { causes, health } from './text';
 
 type Service = Schemas['ServiceSummary'];
@@ -34,8 +35,16 @@ const STATE_OF_STATUS: Record<Service['status'], State> = {
   empty: 'idle',
 };
 
-function hasWarning({ lost, concerns, primaries, unverified, skipsBatches }: Service): boolean {
-  return !!(lost || concerns?.length || (primaries ?? 1) !== 1 || unverified || skipsBatches);
+function hasWarning(service: Service): boolean {
+  const { lost, concerns, unverified, skipsBatches, passesWritableReplicas } = service;
+  return !!(
+    lost ||
+    concerns?.length ||
+    primaryProblem(service) ||
+    passesWritableReplicas ||
+    unverified ||
+    skipsBatches
+  );
 }
 
 /** Returns the state that the node reports. A state of a later release is unknown. */
@@ -56,15 +65,15 @@ export function lacksInstances(service: Service): boolean {
   return service.status === 'empty' && ['down', 'missed'].includes(serviceState(service));
 }
 
-export function retireCommand({
-  namespaceId,
-  groupName,
-  serviceName,
-}: Pick<Service, 'namespaceId' | 'groupName' | 'serviceName'>): string {
+/** Returns the command `muster service ACTION` for a service. */
+export function serviceCommand(
+  action: 'retire' | 'primary',
+  { namespaceId, groupName, serviceName }: Pick<Service, 'namespaceId' | 'groupName' | 'serviceName'>,
+): string {
   const group = groupName === 'DEFAULT_GROUP' ? [] : ['-g', groupName];
   const options = ['-n', namespaceId, ...group];
   const selection = serviceName.startsWith('-') ? [...options, '--', serviceName] : [serviceName, ...options];
-  return ['muster', 'service', 'retire', ...selection].map(shellQuote).join(' ');
+  return ['muster', 'service', action, ...selection].map(shellQuote).join(' ');
 }
 
 /**
@@ -101,7 +110,8 @@ export function concernText({ kind, code, message, failures, since }: Concern): 
 
 /** Returns why a service needs attention, or an empty text. */
 export function serviceCause(service: Service): string {
-  const { cause, lost, concerns = [], primaries, unverified, skipsBatches, unready } = service;
+  const { cause, lost, concerns = [], unverified, skipsBatches, unready } = service;
+  const ofPrimary = primaryProblem(service);
   const state = serviceState(service);
   return dotted(
     cause && failureText(cause),
@@ -109,7 +119,8 @@ export function serviceCause(service: Service): string {
     !lost && lacksInstances(service) && health.lack(service.total),
     !!unready && health.unreadyCount(unready),
     ...concerns.map((concern) => dotted(concern.kind !== state && health[concern.kind], concernText(concern))),
-    primaries !== null && primaries !== 1 && health.primaries(primaries),
+    ofPrimary && primaryText[ofPrimary],
+    service.passesWritableReplicas && primaryText.writableReplicas,
     !!unverified && health.unverifiedCount(unverified),
     skipsBatches && health.skipsBatches,
   );

@@ -34,10 +34,6 @@ export const health = {
     (count: number, since: string) => `Failed ${plural(count, 'time')} since ${since}`,
     (count, since) => `自 ${since} 起失败 ${count} 次`,
   ),
-  primaries: tr(
-    (count: number) => (count ? `${count} primaries` : 'No confirmed primary'),
-    (count) => (count ? `${count} 个主实例` : '没有已确认的主实例'),
-  ),
   skipsBatches: tr('The check skips batches', '检查跳过了批量注册的实例'),
   more: tr(
     (count: number) => `And ${count} more`,

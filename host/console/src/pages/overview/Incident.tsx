@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { ChangesBefore } from '../../health/ChangesBefore';
-import { failureText, retireCommand } from '../../health/services';
+import { failureText, serviceCommand } from '../../health/services';
 import { health } from '../../health/text';
 import { addressHref, serviceHref, serviceOf } from '../../lib/links';
 import { href, useNamespace } from '../../lib/router';
@@ -158,7 +158,7 @@ export function Incident({ incident, worst, isHeadline }: Props): JSX.Element {
               <dt>{t.advice}</dt>
               <dd>
                 {health.retire}
-                <CopyField text={retireCommand(emptied)} />
+                <CopyField text={serviceCommand('retire', emptied)} />
               </dd>
             </>
           )}

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { call } from '../../api/client';
 import { useNamespaceName } from '../../api/namespaces';
 import { SERVICE_TONES } from '../../health/HealthStatus';
+import { recordText } from '../../health/primary';
 import { healthyShare, serviceState } from '../../health/services';
 import { health } from '../../health/text';
 import { dotted } from '../../lib/format';
@@ -44,6 +45,7 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
     service.ephemeral ? t.ephemeral : t.persistent,
     service.removed ? t.removed : t.clusters(clusters.length),
     checkers && t.checkedBy(checkers),
+    service.primary && recordText(service.primary),
   );
   if (service.removed) return <Heading title={id.serviceName} badge={badge} subtitle={subtitle} />;
   async function remove(): Promise<void> {

@@ -1,12 +1,30 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
+import { primaryProblem, primaryText, writersText } from '../../health/primary';
 import { problems } from '../../health/problemText';
-import { concernText, lacksInstances, retireCommand, serviceState } from '../../health/services';
+import { concernText, lacksInstances, serviceCommand, serviceState } from '../../health/services';
 import { health } from '../../health/text';
 import { hrefWith } from '../../lib/router';
 import { CopyField } from '../../ui/Copy';
 import { Notice } from '../../ui/Notice';
 import { t } from './text';
+
+function PrimaryNotice({ service }: { service: Schemas['ServiceSummary'] }): JSX.Element | null {
+  const { serviceName, primary } = service;
+  const problem = primaryProblem(service);
+  if (!primary || !problem) return null;
+  const isConflict = problem === 'conflict';
+  return (
+    <Notice tone={primary.isWorking ? 'warning' : 'bad'}>
+      <strong>{isConflict ? problems.primaryConflict(serviceName) : problems.noPrimary(serviceName)}</strong>
+      <div>{writersText(primary)}</div>
+      <div>
+        {isConflict ? primaryText.resolve : primaryText.restore} {isConflict && primary.hasRecord && primaryText.choose}
+      </div>
+      {isConflict && <CopyField text={serviceCommand('primary', service)} />}
+    </Notice>
+  );
+}
 
 /** Names the problems that a list of healthy instances would hide. */
 export function ServiceNotices({ service }: { service: Schemas['ServiceSummary'] }): JSX.Element {
@@ -21,7 +39,14 @@ export function ServiceNotices({ service }: { service: Schemas['ServiceSummary']
           <div>
             {total > 0 ? t.enableInstance : t.startProviders} {health.retire}
           </div>
-          <CopyField text={retireCommand(service)} />
+          <CopyField text={serviceCommand('retire', service)} />
+        </Notice>
+      )}
+      <PrimaryNotice service={service} />
+      {service.passesWritableReplicas && (
+        <Notice tone="warning">
+          <strong>{problems.writableReplicas(serviceName)}</strong>
+          <div>{primaryText.setWritableReplica}</div>
         </Notice>
       )}
       {!!service.lost && (
