@@ -1,1 +1,0 @@
-import{Mn as e,Xt as t,hn as n}from"./index-H3QTplfM.js";function r({label:r}){let[i,a]=n(`q`);return e(`label`,{class:`filter`,children:[e(t,{}),e(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),e(`kbd`,{children:`/`})]})}export{r as t};

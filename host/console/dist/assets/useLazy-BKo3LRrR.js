@@ -1,1 +1,0 @@
-import{Ln as e,Rn as t}from"./index-H3QTplfM.js";var n=new Map;function r(r){let[i,a]=e(n.get(r));if(t(()=>void r().then(a,a),[r]),i instanceof Error)throw i;return n.set(r,i),i}export{r as t};
