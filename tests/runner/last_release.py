@@ -12,6 +12,7 @@ LAST_RELEASE = "3e425ce8"
 BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
 # Cargo's output for the node, the bundled plugins and their build scripts.
 PROFILE_DIRECTORIES = ("debug", "plugins/wasm32-wasip2/plugin", "plugins/plugin")
+UPGRADE_PROGRAMS = ("clients", "conformance", "cluster", "primary", "production")
 
 
 def copy_dependencies(source: Path, destination: Path) -> None:
@@ -49,6 +50,6 @@ def build_last_release() -> None:
 
 def rolling_upgrade() -> Totals:
     """Runs the end-to-end tests that are ignored because they need the last release."""
-    selection = ["--package=muster-tests", "--test=clients", "--test=conformance", "--test=cluster", "--test=production"]
+    selection = ["--package=muster-tests", *(f"--test={name}" for name in UPGRADE_PROGRAMS)]
     command = ["cargo", "test", "--locked", "--no-fail-fast", *selection, "--", "--ignored", "--test-threads=1"]
     return programs.run_logged(command, ROOT, {"MUSTER_RELEASE_BIN": str(BINARY)}, "upgrade", expected=None)

@@ -90,6 +90,8 @@ SLOW_ROLLOUTS = (
     *("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*"),
     "cluster::rollout_accidents::rollback_*",
 )
+# The tests of the recorded primary that need only Redis.
+QUICK_PRIMARY = ("primary::command::*", "primary::former_primary_gets_no_row_on_redis")
 ACCIDENT_TOOLS = ("production", "java-2", "go-grpc")
 
 
@@ -178,11 +180,11 @@ EXTENDED = [
     # These have elections, and leave about half of their cores idle. They come first, so that clippy uses that time.
     Suite(
         "cluster",
-        "three processes as one cluster: kills, partitions, restarts, member lookups, installing plugins",
+        "three processes as one cluster: kills, partitions, restarts, member lookups, installing plugins, a Redis failover",
         # Beside another suite, a leader can stall for longer than the election timeout.
         cores=OWN_CORES,
-        tools=("faketime",),
-        tests=("cluster::*",),
+        tools=("faketime", "redis", "java-2"),
+        tests=("cluster::*", *QUICK_PRIMARY),
         excluded_tests=SLOW_ROLLOUTS,
     ),
     Suite(
@@ -242,10 +244,10 @@ OTHERS = [
         cores=OWN_CORES,
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
-            *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
+            *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "java-2", "kubernetes", "prometheus"),
         ),
-        tests=("servers::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
-        excluded_tests=("servers::states::*",),
+        tests=("servers::*", "primary::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
+        excluded_tests=("servers::states::*", *QUICK_PRIMARY),
     ),
     Suite(
         "all-sdks",
@@ -376,7 +378,10 @@ OTHERS = [
         "upgrade",
         f"a rolling upgrade under load from {last_release.LAST_RELEASE}, which it builds first",
         cores=OWN_CORES,
-        tools=("java-3", "go-grpc", "production", "spring-cloud", "dubbo", "spring-actuator"),
+        tools=(
+            *("java-2", "java-3", "go-grpc", "production", "spring-cloud", "dubbo", "spring-actuator"),
+            *("mariadb", "postgresql", "redis"),
+        ),
         build=(last_release.build_last_release,),
         steps=(last_release.rolling_upgrade,),
     ),

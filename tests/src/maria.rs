@@ -17,6 +17,7 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct MariaDb {
     process: Process,
     directory: TempDir,
+    id: u32,
     /// Its port on 127.0.0.1.
     pub port: u16,
 }
@@ -57,9 +58,16 @@ impl MariaDb {
         );
         let port = free_port();
         let process = launch(dir.path(), port, id, options);
-        let server = Self { process, directory: dir, port };
+        let server = Self { process, directory: dir, id, port };
         server.wait_ready();
         server
+    }
+
+    /// Starts a killed server again with its data, and with these extra options.
+    #[track_caller]
+    pub fn restart(&mut self, options: &[&str]) {
+        self.process = launch(self.directory.path(), self.port, self.id, options);
+        self.wait_ready();
     }
 
     fn wait_ready(&self) {

@@ -24,14 +24,15 @@ const NOBODY: u32 = 65534;
 const ACCESS_RULES: &str = "\
 local all postgres trust
 host replication postgres 127.0.0.0/8 trust
+host all writer 127.0.0.0/8 trust
 host all cleartext 127.0.0.0/8 password
 host all all 127.0.0.0/8 md5
 ";
 
 /// A running server.
 ///
-/// The role `cleartext`, if a test creates it, must send its password as it is. Other roles use SCRAM or MD5,
-/// depending on how their password is stored.
+/// If a test creates them, the role `cleartext` must send its password as it is, and `writer` needs none. Other
+/// roles use SCRAM or MD5, depending on how their password is stored.
 #[derive(Debug)]
 pub struct Postgres {
     process: Process,
@@ -76,15 +77,30 @@ impl Postgres {
 
     fn launch(directory: TempDir) -> Self {
         let port = free_port();
-        let mut command = server_command("postgres", directory.path());
-        command.args(["-D", "data", "-h", "127.0.0.1", "-p", &port.to_string(), "-k"]).arg(directory.path());
-        // Without POSIX shared memory, a killed server leaves nothing in /dev/shm.
-        for setting in ["fsync=off", "shared_buffers=8MB", "dynamic_shared_memory_type=mmap"] {
-            command.args(["-c", setting]);
-        }
-        let server = Self { process: Process::start(&mut command, Some(directory.path())), directory, port };
+        let server = Self { process: start_server(directory.path(), port), directory, port };
         server.wait_for("select 1", "1");
         server
+    }
+
+    /// Starts a killed server again with its data.
+    #[track_caller]
+    pub fn restart(&mut self) {
+        self.process = start_server(self.directory.path(), self.port);
+        self.wait_for("select 1", "1");
+    }
+
+    /// Shuts a primary down in order, and starts it as a replica of `successor`.
+    ///
+    /// # Panics
+    /// If it fails to start.
+    #[track_caller]
+    pub fn demote(&mut self, successor: &Self) {
+        let source = format!("host=127.0.0.1 port={} user=postgres", successor.port);
+        self.query(&format!("alter system set primary_conninfo = '{source}'"));
+        self.process.signal("INT");
+        self.process.wait(TIMEOUT);
+        fs::write(self.directory.path().join("data/standby.signal"), "").expect("written");
+        self.restart();
     }
 
     /// Promotes a replica and waits until it accepts writes.
@@ -166,6 +182,16 @@ impl Drop for Postgres {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+fn start_server(directory: &Path, port: u16) -> Process {
+    let mut command = server_command("postgres", directory);
+    command.args(["-D", "data", "-h", "127.0.0.1", "-p", &port.to_string(), "-k"]).arg(directory);
+    // Without POSIX shared memory, a killed server leaves nothing in /dev/shm.
+    for setting in ["fsync=off", "shared_buffers=8MB", "dynamic_shared_memory_type=mmap"] {
+        command.args(["-c", setting]);
+    }
+    Process::start(&mut command, Some(directory))
 }
 
 /// Returns a temporary directory that the server's user owns.

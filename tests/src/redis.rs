@@ -108,3 +108,40 @@ impl Redis {
         self.process.kill();
     }
 }
+
+/// A single Sentinel, which promotes a replica when its primary has been down for 3 s.
+#[derive(Debug)]
+pub struct Sentinel(Redis);
+
+impl Sentinel {
+    /// Starts to watch `primary`, and waits until its replica can be promoted.
+    ///
+    /// # Panics
+    /// If it fails to start.
+    #[track_caller]
+    pub fn watch(primary: &Redis) -> Self {
+        primary.wait_for(&["INFO", "replication"], "state=online");
+        let directory = TempDir::with_prefix("muster-sentinel-").expect("a temporary directory");
+        let port = free_port();
+        let settings = format!(
+            "bind 127.0.0.1\nport {port}\nrequirepass {PASSWORD}\n\
+             sentinel monitor db 127.0.0.1 {} 1\nsentinel auth-pass db {PASSWORD}\n\
+             sentinel down-after-milliseconds db 3000\nsentinel failover-timeout db 10000\n",
+            primary.port
+        );
+        let file = directory.path().join("sentinel.conf");
+        std::fs::write(&file, settings).expect("written");
+        let mut command = Command::new("redis-server");
+        command.current_dir(directory.path()).arg(file).arg("--sentinel");
+        let process = Process::start(&mut command, Some(directory.path()));
+        let sentinel = Redis { process, _directory: directory, port };
+        sentinel.wait_for(&["SENTINEL", "REPLICAS", "db"], "master-link-status\nok");
+        Self(sentinel)
+    }
+
+    /// Starts a failover although the primary is up.
+    #[track_caller]
+    pub fn force_failover(&self) {
+        self.0.wait_for(&["SENTINEL", "FAILOVER", "db"], "OK");
+    }
+}

@@ -2,10 +2,10 @@
 //!
 //! Two services have the same servers. Clients of `db` follow the fact `role`; those of `writer` use any healthy
 //! instance. `rise` and `fall` are out of reach, so every change that they see took a single check.
+//! The test program `primary` follows writers through failovers on a cluster.
 
 use muster_tests::client::{Client, PYTHON_3, ServiceChange};
 use muster_tests::maria::MariaDb;
-use muster_tests::postgres::{self, Postgres};
 use muster_tests::redis::{self, Redis};
 use muster_tests::wait::ensure;
 use muster_tests::webhook::Receiver;
@@ -169,26 +169,13 @@ impl Observers {
     }
 }
 
-const ROLE_SETTINGS: [&str; 2] = [r#"role = "any""#, r#"role = "primary""#];
-
-#[test]
-fn clients_and_alerts_follow_a_postgres_failover() {
-    let mut first = Postgres::primary();
-    let second = first.replica();
-    let settings = format!(r#"user = "{}", password = "secret:db""#, postgres::USER);
-    let ports = [first.port, second.port];
-    let mut observers = Observers::start("POSTGRES", &settings, ROLE_SETTINGS, postgres::PASSWORD, ports);
-    observers.step(&[], || first.kill());
-    observers.step(&[second.port], || second.promote());
-}
-
 #[test]
 fn clients_and_alerts_follow_a_redis_switchover_and_failover() {
     let first = Redis::primary();
     let mut second = first.replica();
     let ports = [first.port, second.port];
-    let mut observers =
-        Observers::start("REDIS", r#"password = "secret:db""#, ROLE_SETTINGS, redis::PASSWORD, ports);
+    let roles = [r#"role = "any""#, r#"role = "primary""#];
+    let mut observers = Observers::start("REDIS", r#"password = "secret:db""#, roles, redis::PASSWORD, ports);
     observers.step(&[], || first.replicate_from(&second));
     observers.step(&[second.port], || second.promote());
     observers.step(&[], || second.kill());
@@ -204,7 +191,8 @@ fn clients_and_alerts_follow_a_redis_switchover_and_failover() {
     });
     observers.wait_for_event(seen, |event| event["kind"] == "service.multiple-primaries");
     let status = observers.run("status");
-    assert!(status.contains("db has 2 primaries"), "{status}");
+    let conflict = format!("db has a conflict of primaries: 127.0.0.1:{} is recorded", first.port);
+    assert!(status.contains(&conflict), "{status}");
     second.replicate_from(&first);
     eventually(DEADLINE, || {
         let list = observers.client.changes("db").pop().expect("a list");
@@ -225,8 +213,10 @@ fn clients_and_alerts_follow_a_mariadb_switchover_and_failover() {
     second.reset_and_replicate_from(&first);
     let promote =
         |server: &MariaDb| drop(server.query("stop slave; reset slave all; set global read_only=0"));
-    let (settings, modes) =
-        (r#"user = "probe", pwd = "secret:db""#, [r#"mode = "any""#, r#"mode = "master""#]);
+    let (settings, modes) = (
+        r#"user = "probe", pwd = "secret:db", writable-replica = "replica""#,
+        [r#"mode = "any""#, r#"mode = "master""#],
+    );
     let mut observers = Observers::start("MYSQL", settings, modes, PASSWORD, [first.port, second.port]);
     observers.step(&[], || drop(first.query("set global read_only=1")));
     observers.step(&[second.port], || {
