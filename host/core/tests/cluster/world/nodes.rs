@@ -96,7 +96,7 @@ impl World {
             self.execute(node, effect);
         }
         self.assert_providers_listed(node);
-        self.observe_writers(node);
+        self.observe_writers_of(node);
         Some(result)
     }
 

@@ -78,12 +78,12 @@ impl World {
             };
         }
         for node in 0..self.plan.nodes {
-            self.observe_writers(node);
+            self.observe_writers_of(node);
             self.judge_succession(node);
         }
     }
 
-    pub(super) fn observe_writers(&mut self, node: usize) {
+    pub(super) fn observe_writers_of(&mut self, node: usize) {
         let Some(ports) = self.writers_at(node) else { return };
         let now = self.now;
         let writers = &mut self.databases.writers;
