@@ -1,6 +1,7 @@
 //! Problems of services and of configuration listeners.
 
 use super::primaries;
+use super::service_text::{arguments, service_problem};
 use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Problem, ProblemText, Subject};
 use muster_api::overview::ProblemCode as Code;
@@ -130,21 +131,6 @@ fn of_batches(service: &ServiceSummary) -> Option<Problem> {
         let state = "has instances that are registered in a batch, which its check does not probe";
         service_problem(service, Code::BatchesSkipped, state, &advice)
     })
-}
-
-pub(super) fn arguments(service: &ServiceSummary) -> String {
-    let key = &service.name.0;
-    shell::select(key.namespace(), key.group(), key.name())
-}
-
-pub(super) fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
-    let key = &service.name.0;
-    let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
-    Problem::new(
-        code,
-        Subject::Service { service: Box::new(service.clone()) },
-        vec![ProblemText::new(what, advice)],
-    )
 }
 
 /// Returns one problem per configuration, and the total number of stale listeners.

@@ -7,6 +7,7 @@ mod member;
 mod plugin_files;
 mod plugins;
 mod primaries;
+mod service_text;
 
 pub(crate) use clients::{of_configs, of_service};
 pub(crate) use group::of_quorum;

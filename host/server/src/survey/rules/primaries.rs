@@ -1,6 +1,6 @@
 //! Problems of the services that declare a single primary.
 
-use super::clients::{arguments, service_problem};
+use super::service_text::{arguments, service_problem};
 use crate::survey::problem::Problem;
 use muster_api::overview::ProblemCode as Code;
 use muster_api::views::ServiceSummary;
