@@ -99,6 +99,7 @@ impl PrimaryRecord {
         // Beginning at the date, no report about an earlier record of the service matches.
         let mut record = Self { revision: at.0, ..Self::default() };
         let has_listed = servers.iter().any(|(_, _, is_listed)| *is_listed);
+        let has_silent = servers.iter().any(|(_, observation, _)| observation.role.is_none());
         let mut servers: Vec<_> = servers.iter().collect();
         servers.sort_by_key(|(_, _, is_listed)| !is_listed);
         for (server, observation, is_listed) in servers.into_iter().take(MAX_SERVERS) {
@@ -106,6 +107,8 @@ impl PrimaryRecord {
                 _ if *is_listed => ServerStanding::Inherited,
                 Some(Role::Replica) => ServerStanding::Replica,
                 _ if has_listed => ServerStanding::Excluded,
+                // It was held back, so the real primary may be the one that does not respond.
+                Some(Role::Primary) if has_silent => ServerStanding::Excluded,
                 _ => ServerStanding::Unknown,
             };
             record.put(server, standing, *observation);

@@ -27,6 +27,16 @@ fn primary(record: &PrimaryRecord) -> Option<&str> {
 }
 
 #[test]
+fn a_server_that_was_held_back_does_not_take_a_record_that_begins_in_an_outage() {
+    let held_back = ServerObservation { is_passing: false, ..WRITABLE };
+    let mut record = record(&[("a", held_back, false), ("b", FAILING, false)]);
+    see(&mut record, "a", WRITABLE);
+    assert_eq!(primary(&record), None);
+    see(&mut record, "b", WRITABLE);
+    assert_eq!(primary(&record), Some("b"));
+}
+
+#[test]
 fn a_report_about_an_earlier_revision_is_ignored() {
     let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
     let late = report_of(&record, "a", Some(STANDBY));

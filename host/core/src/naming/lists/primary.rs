@@ -94,8 +94,10 @@ impl<'a, F: Fn(&str) -> bool> PrimaryRules<'a, F> {
                 let is_consistent = if instance.healthy { is_passing } else { has_own_facts };
                 Some(if is_consistent { Correction::Demote } else { Correction::Reject(REPLICA) })
             }
-            // Its check, if it has one, says nothing about roles.
-            None if published.is_none() && !check.has_role && !check.awaits_role() => None,
+            // The check is being removed, and the record has yet to lose its last servers.
+            None if published.is_none() && check.revision().is_none() && self.record.primary().is_none() => {
+                None
+            }
             Some(_) | None if instance.healthy => Some(Correction::HoldBack),
             Some(_) | None if instance.has_rejected_role() => Some(Correction::Demote),
             Some(_) | None => Some(Correction::Reject(UNKNOWN_ROLE)),

@@ -72,6 +72,16 @@ fn a_new_server_gets_no_writers_until_its_role_is_recorded() {
 }
 
 #[test]
+fn a_server_whose_check_reports_no_role_gets_no_writers_beside_those_that_do() {
+    let mut node = pair();
+    node.register_persistent(persistent(3));
+    answer(&mut node, 20_000, &[WRITABLE, STANDBY, NO_ROLE]);
+    assert_eq!(shown(&node), [1]);
+    answer(&mut node, 20_000, &[STOPPED, STANDBY, NO_ROLE]);
+    assert_eq!(shown(&node), NOTHING);
+}
+
+#[test]
 fn a_replica_that_does_not_respond_is_unhealthy_and_can_still_be_promoted() {
     let mut node = pair();
     answer(&mut node, 2_000, &[WRITABLE, FROZEN]);
