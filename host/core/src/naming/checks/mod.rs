@@ -192,7 +192,7 @@ impl HealthChecks {
     /// Returns the notes for a service's next list.
     pub(super) fn notes(&self, service: &ServiceKey) -> CheckNotes {
         let primary = self.primary_record(service).cloned();
-        CheckNotes { skips_batches: self.batches.has_skipped(service), primary, ..CheckNotes::default() }
+        CheckNotes::new(self.batches.has_skipped(service), primary)
     }
 
     /// Returns the publications whose check may have changed since the last call.

@@ -44,15 +44,33 @@ pub(in crate::naming) struct Substitutes {
 pub struct CheckNotes {
     /// A cache, which follows from the instances.
     pub(in crate::naming) substitutes: OnceLock<Option<Box<Substitutes>>>,
-    /// Whether a check leaves out instances because they are registered in a batch, without having
+    /// Boxed, because few services have any.
+    rare: Option<Box<RareNotes>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct RareNotes {
+    skips_batches: bool,
+    primary: Option<Arc<PrimaryRecord>>,
+}
+
+impl CheckNotes {
+    pub(in crate::naming) fn new(skips_batches: bool, primary: Option<Arc<PrimaryRecord>>) -> Self {
+        let rare =
+            (skips_batches || primary.is_some()).then(|| Box::new(RareNotes { skips_batches, primary }));
+        Self { substitutes: OnceLock::new(), rare }
+    }
+
+    /// Returns whether a check leaves out instances because they are registered in a batch, without having
     /// been told to.
-    pub(in crate::naming) skips_batches: bool,
-    pub(in crate::naming) primary: Option<Arc<PrimaryRecord>>,
+    pub(in crate::naming) fn skips_batches(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.skips_batches)
+    }
 }
 
 impl PartialEq for CheckNotes {
     fn eq(&self, other: &Self) -> bool {
-        self.skips_batches == other.skips_batches && self.primary == other.primary
+        self.rare == other.rare
     }
 }
 
@@ -65,13 +83,13 @@ impl ServiceSnapshot {
     /// Returns whether a member may serve it before it has caught up. Any other list, also an empty one,
     /// depends on durable data.
     pub fn needs_no_durable_data(&self) -> bool {
-        self.has_ephemeral_instances() && self.checks.primary.is_none()
+        self.has_ephemeral_instances() && self.primary_record().is_none()
     }
 
     /// Returns the record of its primary. It has one if it declares a single primary and all members are
     /// upgraded.
     pub fn primary_record(&self) -> Option<&PrimaryRecord> {
-        self.checks.primary.as_deref()
+        self.checks.rare.as_ref()?.primary.as_deref()
     }
 
     /// Returns whether none of its instances is [in service](Instance::is_in_service).

@@ -110,7 +110,7 @@ impl ServiceSnapshot {
             unready: if_any(count(&|one| one.is_unready())),
             standby: if_any(count(&|one| one.health == Health::Standby)),
             may_be_empty: self.may_be_empty_by().is_some(),
-            skips_batches: self.checks.skips_batches,
+            skips_batches: self.checks.skips_batches(),
         }
     }
 }

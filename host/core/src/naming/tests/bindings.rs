@@ -236,10 +236,10 @@ fn check_of_an_earlier_release_skips_batches_until_it_changes_and_after_an_undo(
     node.publish(2, vec![at(2), at(3)]);
     node.replace_check(Some(check("HTTP").settings));
     assert_eq!(node.run_failing(&[3]), [[1, 2, 3]]);
-    assert!(node.published[&web()].checks.skips_batches);
+    assert!(node.published[&web()].checks.skips_batches());
     node.replace_check(Some(check("TCP").settings));
     assert_eq!(node.run_failing(&[3]).pop(), Some(vec![1, 2]));
-    assert!(!node.published[&web()].checks.skips_batches);
+    assert!(!node.published[&web()].checks.skips_batches());
     node.replace_check(node.naming.registry.metadata[&web()].previous["DEFAULT"].clone());
     assert_eq!(node.run_failing(&[3]), [[1, 2, 3]]);
 }

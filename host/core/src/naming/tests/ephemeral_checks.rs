@@ -158,7 +158,7 @@ fn instance_that_joins_a_batch_loses_its_failure_and_is_reported() {
     node.step(|naming, now| naming.batch_register(now, &client, &web(), vec![at(80), at(81)])).unwrap();
     run_with_heartbeats(&mut node, 60_000, Outcome::Failed);
     assert_eq!(listed(&node), [(true, 0); 2]);
-    assert!(node.published[&web()].checks.skips_batches);
+    assert!(node.published[&web()].checks.skips_batches());
     assert_eq!(node.naming.counters().unchecked, []);
     node.register(at(80));
     run_with_heartbeats(&mut node, 80_000, Outcome::Failed);
