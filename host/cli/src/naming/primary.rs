@@ -68,7 +68,7 @@ async fn show(client: &ServiceClient<'_>, output: OutputArgs) -> Result<u8, Fail
     if !output.print(&json!(status))? {
         print_status(client, &status);
     }
-    Ok(if status.rivals.is_empty() { exit::OK } else { exit::FAILED })
+    Ok(if status.rivals.is_empty() && !status.lacks_roles { exit::OK } else { exit::FAILED })
 }
 
 fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
@@ -85,7 +85,12 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
         None => format!("The primary of {service} is not recorded until all members are upgraded."),
     });
     let arguments = client.arguments();
-    if !status.is_working {
+    if status.lacks_roles {
+        print_line(&format!(
+            "No server reports a role, so writers get every healthy one; see \
+             `muster service check {arguments}`."
+        ));
+    } else if !status.is_working {
         print_line(&format!("Writers get no primary; see `muster instance list {arguments}`."));
     }
     if status.rivals.is_empty() {

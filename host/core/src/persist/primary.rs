@@ -4,7 +4,7 @@ use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
 use crate::facts::{self, KEY_REJECTED_ROLE, KEY_STALE};
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
-use crate::primary::{NotWritable, PrimaryOp, PrimaryRecord, ServerObservation};
+use crate::primary::{NotWritable, PrimaryOp, PrimaryRecord, ServerObservation, address_of};
 use crate::roles::Role;
 use crate::time::Millis;
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ fn start<R: Rows>(
             Some(Row::Overlay(overlay)) => overlay,
             _ => Overlay::default(),
         };
-        let address = id.rsplit_once(':').map_or("", |(address, _)| address);
+        let address = address_of(&id);
         let (is_healthy, is_enabled) = match rows.get(&RowKey::Instance(service.clone(), address.into()))? {
             Some(Row::Instance(instance)) if instance.metadata_id() == id => {
                 (instance.healthy, instance.enabled)

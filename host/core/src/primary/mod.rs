@@ -28,6 +28,8 @@ pub const PROMOTION_WINDOW: Millis = Millis::from_secs(5 * 60);
 pub const DEMOTION_GRACE: Millis = Millis::from_secs(60);
 /// Maximum number of servers in a record. Further ones get no calls.
 pub const MAX_SERVERS: usize = 1_000;
+/// Number of excluded servers that a record remembers after they have left.
+const MAX_DEPARTED: usize = 32;
 
 /// A change of a [`PrimaryRecord`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +58,20 @@ pub struct RoleReport {
     pub observation: Option<ServerObservation>,
     /// Whether its [wait](PrimaryRecord::wait_of) is over.
     pub has_waited: bool,
+    /// Whether it is registered, but its check was removed.
+    pub is_unchecked: bool,
+}
+
+impl RoleReport {
+    /// Creates a report about a server that has a check, and whose wait is not over.
+    pub const fn new(server: String, revision: u64, observation: Option<ServerObservation>) -> Self {
+        Self { server, revision, observation, has_waited: false, is_unchecked: false }
+    }
+}
+
+/// Returns a server without its service cluster.
+pub(crate) fn address_of(server: &str) -> &str {
+    server.rsplit_once(':').map_or(server, |(address, _)| address)
 }
 
 /// A time after which the standing of a server changes.
@@ -84,6 +100,10 @@ pub struct PrimaryRecord {
     primary: Option<RecordedServer>,
     /// The servers that have reported a role.
     servers: BTreeMap<String, ServerRecord>,
+    /// The addresses of the excluded servers that have left, oldest first. Registering a former primary anew
+    /// must not give it the writers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    departed: Vec<String>,
     /// The latest revision of any server.
     revision: u64,
 }
@@ -148,6 +168,11 @@ impl PrimaryRecord {
         is_total_outage || observations().any(|one| one.role.is_some())
     }
 
+    /// Returns whether an excluded server has left, and may be among those that have not been probed yet.
+    pub const fn has_departed(&self) -> bool {
+        !self.departed.is_empty()
+    }
+
     /// Returns the number that changes with everything that is recorded of a server; 0 if nothing is.
     pub fn revision_of(&self, server: &str) -> u64 {
         self.servers.get(server).map_or(0, |known| known.revision)
@@ -170,7 +195,7 @@ impl PrimaryRecord {
 
     /// Applies a report, and moves the record if the rules say so. `at` is the date.
     pub fn report(&mut self, report: &RoleReport, at: Millis) {
-        let RoleReport { server, revision, observation, has_waited } = report;
+        let RoleReport { server, revision, observation, has_waited, is_unchecked } = report;
         if self.revision_of(server) != *revision {
             return;
         }
@@ -178,12 +203,10 @@ impl PrimaryRecord {
         match observation {
             Some(observation) if self.servers.contains_key(server) || may_be_added(observation) => {
                 self.put(server, self.next_standing(server, *observation, *has_waited), *observation);
+                self.departed.retain(|address| address != address_of(server));
             }
             Some(_) => {}
-            None => {
-                self.servers.remove(server);
-                self.primary.take_if(|primary| primary.server == *server);
-            }
+            None => self.remove(server, *is_unchecked),
         }
         self.settle(at);
     }
@@ -199,6 +222,31 @@ impl PrimaryRecord {
         }
         self.exclude(|known| matches!(known.standing, ServerStanding::Promoted | ServerStanding::Inherited));
         Ok(())
+    }
+
+    fn remove(&mut self, server: &str, is_unchecked: bool) {
+        let was_excluded =
+            self.servers.remove(server).is_some_and(|known| known.standing == ServerStanding::Excluded);
+        self.primary.take_if(|primary| primary.server == server);
+        let address = address_of(server);
+        if is_unchecked {
+            self.departed.clear();
+        } else if was_excluded && self.servers.keys().all(|other| address_of(other) != address) {
+            self.departed.push(address.to_owned());
+            self.departed.drain(..self.departed.len().saturating_sub(MAX_DEPARTED));
+        }
+    }
+
+    /// Returns the standing of a server that the record lacks. It may have moved from another service
+    /// cluster.
+    fn first_standing(&self, server: &str) -> ServerStanding {
+        let present = self.with_standing(ServerStanding::Excluded).map(|(other, _)| address_of(other));
+        let mut excluded = present.chain(self.departed.iter().map(String::as_str));
+        if excluded.any(|address| address == address_of(server)) {
+            ServerStanding::Excluded
+        } else {
+            ServerStanding::Unknown
+        }
     }
 
     fn is_recorded(&self, server: &str) -> bool {
@@ -224,8 +272,9 @@ impl PrimaryRecord {
         observation: ServerObservation,
         has_waited: bool,
     ) -> ServerStanding {
-        use ServerStanding::{Demoted, Excluded, Promoted, Recorded, Replica, Unknown};
-        let standing = self.servers.get(server).map_or(Unknown, |known| known.standing);
+        use ServerStanding::{Demoted, Excluded, Promoted, Recorded, Replica};
+        let known = self.servers.get(server);
+        let standing = known.map_or_else(|| self.first_standing(server), |known| known.standing);
         let is_recorded = self.is_recorded(server);
         match (standing, observation.role.filter(|_| !observation.is_stale)) {
             (Replica, Some(Role::Replica)) if is_recorded && has_waited => Demoted,

@@ -15,7 +15,7 @@ fn record(servers: &[(&str, ServerObservation, bool)]) -> PrimaryRecord {
 }
 
 fn report_of(record: &PrimaryRecord, server: &str, observation: Option<ServerObservation>) -> RoleReport {
-    RoleReport { server: server.into(), revision: record.revision_of(server), observation, has_waited: false }
+    RoleReport::new(server.into(), record.revision_of(server), observation)
 }
 
 fn see(record: &mut PrimaryRecord, server: &str, observation: ServerObservation) {
@@ -34,6 +34,22 @@ fn a_server_that_was_held_back_does_not_take_a_record_that_begins_in_an_outage()
     assert_eq!(primary(&record), None);
     see(&mut record, "b", WRITABLE);
     assert_eq!(primary(&record), Some("b"));
+}
+
+#[test]
+fn a_former_primary_stays_excluded_in_another_service_cluster_until_the_check_is_removed() {
+    for (leaves_first, is_unchecked) in [(false, false), (true, false), (true, true)] {
+        let mut record = record(&[("a:1:OLD", WRITABLE, false), ("b:1:OLD", WRITABLE, true)]);
+        if !leaves_first {
+            see(&mut record, "a:1:NEW", WRITABLE);
+        }
+        for server in ["a:1:OLD", "b:1:OLD"] {
+            record.report(&RoleReport { is_unchecked, ..report_of(&record, server, None) }, Millis(2));
+        }
+        see(&mut record, "a:1:NEW", WRITABLE);
+        see(&mut record, "b:1:NEW", WRITABLE);
+        assert_eq!(primary(&record), Some(if is_unchecked { "a:1:NEW" } else { "b:1:NEW" }));
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::instance::Instance;
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::lists::primary::PrimaryRules;
 use crate::naming::registry::{Registry, ServiceView};
-use crate::primary::{PrimaryRecord, RoleReport, ServerObservation, StandingWait};
+use crate::primary::{PrimaryRecord, RoleReport, ServerObservation, StandingWait, address_of};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -198,14 +198,21 @@ impl HealthChecks {
         for (server, stored) in record.servers() {
             let listed = snapshot.and_then(|snapshot| snapshot.instances.get_by_id(server));
             // The switch that turns checks off removes none.
-            if listed.is_some_and(|one| one.check.revision().is_some() || !self.is_enabled(service.key)) {
+            let is_unchecked =
+                listed.is_some_and(|one| one.check.revision().is_none() && self.is_enabled(service.key));
+            // The record must not move to a disabled server before its next probe.
+            let is_newly_disabled = stored.observation.is_enabled
+                && listed.is_some_and(|instance| !Subject { service, instance }.is_enabled());
+            if listed.is_some() && !is_unchecked && !is_newly_disabled {
                 continue;
             }
             is_pending = true;
             let observation = match (listed, known.absence_expiry) {
-                (Some(instance), _) if self.would_probe(Subject { service, instance }) => None,
+                (Some(instance), _) if self.would_probe(Subject { service, instance }) => {
+                    (!is_unchecked).then_some(ServerObservation { is_enabled: false, ..stored.observation })
+                }
                 (None, _) if is_persistent => None,
-                (None, Some(expiry)) if self.ring.owns(&address_of(server)) => {
+                (None, Some(expiry)) if self.ring.owns(&client_of(server)) => {
                     let since = previously_absent.get(server).copied().unwrap_or(now);
                     absent_since.insert(server.clone(), since);
                     match now.since(since) {
@@ -222,7 +229,8 @@ impl HealthChecks {
                 _ => continue,
             };
             let revision = record.revision_of(server);
-            let report = RoleReport { server: server.clone(), revision, observation, has_waited: false };
+            let report =
+                RoleReport { is_unchecked, ..RoleReport::new(server.clone(), revision, observation) };
             self.proposals.report_role(service.key, report);
         }
         if let Some(local) = self.primaries.by_service.get_mut(service.key) {
@@ -245,9 +253,8 @@ fn declares_single_primary(service: ServiceView<'_>) -> bool {
     service.metadata.is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
 }
 
-fn address_of(server: &str) -> ClientId {
-    let address = server.rsplit_once(':').map_or(server, |(address, _)| address);
-    ClientId::Address { address: address.into(), ephemeral: false }
+fn client_of(server: &str) -> ClientId {
+    ClientId::Address { address: address_of(server).into(), ephemeral: false }
 }
 
 fn passing_with_role(service: ServiceView<'_>) -> Vec<String> {

@@ -56,7 +56,7 @@ impl HealthChecks {
             return is_known && !subject.is_healthy();
         }
         let revision = record.revision_of(&server);
-        let report = RoleReport { server, revision, observation: Some(observation), has_waited: false };
+        let report = RoleReport::new(server, revision, Some(observation));
         // If this turns out wrong, the list still follows the record.
         if is_known || !after(record, &report).admits(&report.server) {
             let message =
@@ -88,7 +88,7 @@ impl HealthChecks {
         if is_new {
             self.update_doubts(subject, &record, observation);
         }
-        let report = RoleReport { server, revision, observation: Some(observation), has_waited };
+        let report = RoleReport { has_waited, ..RoleReport::new(server, revision, Some(observation)) };
         if (known != Some(observation) || has_waited) && after(&record, &report) != *record {
             self.proposals.report_role(service, report);
         }

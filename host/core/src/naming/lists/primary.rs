@@ -79,6 +79,9 @@ impl<'a, F: Fn(&str) -> bool> PrimaryRules<'a, F> {
                     published != Some(Role::Primary) && instance.metadata.get(KEY_STALE).is_none();
                 (lacks_role && instance.healthy && observation.role.is_some()).then_some(Correction::Promote)
             }
+            None if instance.healthy && self.record.has_departed() && check.awaits_role() => {
+                Some(Correction::HoldBack)
+            }
             _ if !self.has_roles && published != Some(Role::Primary) => None,
             // This includes a replica that does not respond, which is no standby.
             Some(ServerObservation { role: None, is_passing: false, .. }) => {

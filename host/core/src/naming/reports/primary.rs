@@ -23,6 +23,9 @@ pub struct PrimaryStatus {
     pub since: Option<u64>,
     /// Whether writers get a primary.
     pub is_working: bool,
+    /// Whether writers get every healthy server, because the check reports no roles.
+    #[serde(default)]
+    pub lacks_roles: bool,
     /// The other enabled servers that accept writes, at most ten. Any of them is a conflict.
     pub rivals: Vec<RivalServer>,
 }
@@ -120,6 +123,8 @@ impl ServiceSnapshot {
             recorded: recorded.map(|recorded| ServerAddress::from_id(&recorded.server)),
             since: recorded.map(|recorded| recorded.since.0),
             is_working: self.instances.iter().any(|one| roles::is_listed_primary(one)),
+            lacks_roles: record.is_some_and(|record| !record.has_roles())
+                && self.instances.iter().any(|one| one.enabled && one.healthy),
             rivals: self.rivals().into_iter().take(MAX_NAMED_RIVALS).map(rival).collect(),
         })
     }

@@ -117,8 +117,9 @@ fn the_primary_has_its_role_however_often_that_has_changed() {
 fn a_check_without_roles_lists_every_server_that_passes() {
     let mut node = pair();
     node.set_check("HTTP", &[]);
+    assert!(!status(&node).lacks_roles);
     answer(&mut node, 20_000, &[NO_ROLE; 2]);
-    assert_eq!(shown(&node), [1, 2]);
+    assert_eq!((shown(&node), status(&node).lacks_roles), (vec![1, 2], true));
 }
 
 #[test]

@@ -43,6 +43,9 @@ pub(super) fn of_primary(service: &ServiceSummary) -> Option<Problem> {
 }
 
 fn record_text(status: &PrimaryStatus) -> String {
+    if status.lacks_roles {
+        return "no server reports a role, so writers get every healthy one".to_owned();
+    }
     match status.recorded.as_ref().zip(status.since) {
         Some((recorded, since)) => {
             let since = format_utc(Millis(since), "%F %T UTC");
