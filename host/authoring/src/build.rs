@@ -5,6 +5,7 @@ use super::project::{self, MANIFEST, Toolchain, component_path, manifest, run_sc
 use super::sources::{SourceDigests, record_build};
 use super::{Failure, debug_info, first_manifest, load_component, sdk_copy};
 use muster_command::{exit, print_line, runtime, warn};
+use muster_trust::{manifest_sections, named_digest, with_digest};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
 use std::fs;
@@ -69,9 +70,13 @@ pub(super) fn build(root: &Path) -> Result<(PathBuf, ComponentInfo), Failure> {
     }
     let component = component_path(root)?;
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
+    let manifest = fs::read_to_string(&manifest_path)
+        .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
     // The inspection explains a malformed file.
-    let inspection = write_dist(root, debug_info::strip(&wasm).as_ref().unwrap_or(&wasm), &component)?;
-    project::write(&root.join(project::UNSTRIPPED), &wasm)?;
+    let stripped = debug_info::strip(&wasm).unwrap_or_else(|_| wasm.clone());
+    let sections = embedding(&stripped, &manifest);
+    let inspection = write_dist(&[&*stripped, &sections].concat(), &manifest, &component)?;
+    project::write(&root.join(project::UNSTRIPPED), &[wasm, sections].concat())?;
     record_build(root, &sources, &built, &inspection.sha256)?;
     Ok((component, inspection))
 }
@@ -129,15 +134,20 @@ fn cargo(root: &Path, command: &[&str]) -> Result<Option<PathBuf>, Failure> {
     Ok(found)
 }
 
+/// Returns the sections that embed a manifest, or none if it names the digest that they would change.
+fn embedding(component: &[u8], manifest: &str) -> Vec<u8> {
+    let can_embed = named_digest(manifest).is_none() && muster_wasm::inspect(component).is_ok();
+    if can_embed { manifest_sections(component, manifest) } else { Vec::new() }
+}
+
 /// Writes the component and its manifest, with the component's digest, to `dist/`.
-fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInfo, Failure> {
+fn write_dist(wasm: &[u8], manifest: &str, component: &Path) -> Result<ComponentInfo, Failure> {
     let unwritable = |error: io::Error| Failure::failed(format!("{}: {error}", component.display()));
     let inspection = muster_wasm::inspect(wasm)
         .map_err(|error| Failure::failed(format!("the result of the build: {error}")))?;
-    let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(unwritable)?;
     component.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritable)?;
     let manifest_path = component.with_extension("toml");
-    let manifest = with_digest(&manifest, &inspection.sha256);
+    let manifest = with_digest(manifest, &inspection.sha256);
     let holds = |path: &Path, bytes: &[u8]| fs::read(path).is_ok_and(|old| old == bytes);
     let signature = component.with_extension("sig");
     if signature.exists() && !(holds(component, wasm) && holds(&manifest_path, manifest.as_bytes())) {
@@ -148,25 +158,4 @@ fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInf
     fs::write(component, wasm).map_err(unwritable)?;
     fs::write(manifest_path, manifest).map_err(unwritable)?;
     Ok(inspection)
-}
-
-/// Adds the component's digest to the manifest unless it already has one.
-fn with_digest(manifest: &str, digest: &str) -> String {
-    if manifest.lines().any(|line| line.trim_start().starts_with("sha256")) {
-        return manifest.to_owned();
-    }
-    manifest.replacen("[plugin]\n", &format!("[plugin]\nsha256 = \"{digest}\"\n"), 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn digest_is_added_once() {
-        let manifest = "# mine\n[plugin]\nname = \"x\"\n";
-        let with = with_digest(manifest, "ab");
-        assert_eq!(with, "# mine\n[plugin]\nsha256 = \"ab\"\nname = \"x\"\n");
-        assert_eq!(with_digest(&with, "cd"), with);
-    }
 }

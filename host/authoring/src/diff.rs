@@ -37,7 +37,7 @@ fn capabilities<'a>(component: &'a PluginComponent, info: &'a PluginInfo) -> Cap
 /// Returns the package digest for `--approve`, or `None` for a bundled plugin or one without a manifest.
 fn digest(plugin: &str) -> Result<Option<String>, Failure> {
     match locate(plugin)? {
-        PluginLocation::File(path) if path.with_extension("toml").is_file() => {
+        PluginLocation::File(path) if Package::has_manifest(&path) => {
             Ok(Some(Package::read(&path).map_err(Failure::failed)?.statement().digest()))
         }
         _ => Ok(None),

@@ -69,7 +69,7 @@ impl SignatureSummary {
             |package, fallback: &str| Self { package, signers: Vec::new(), fallback: fallback.to_owned() };
         let path = match locate(plugin)? {
             PluginLocation::Bundled(_) => return Ok(none(None, "not required for a bundled plugin")),
-            PluginLocation::File(path) if !path.with_extension("toml").is_file() => {
+            PluginLocation::File(path) if !Package::has_manifest(&path) => {
                 return Ok(none(None, "none: a plugin without a manifest cannot be signed"));
             }
             PluginLocation::File(path) => path,

@@ -48,7 +48,7 @@ pub enum Command {
     /// project's README lists the prerequisites.
     /// JavaScript does not support push filters, and only Rust has a template for event hooks and validators.
     New(new::NewProjectArgs),
-    /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
+    /// Build a project into dist/NAME.wasm, which contains its manifest
     ///
     /// Uses cargo if there is a Cargo.toml, and otherwise the project's `build` script, which must write
     /// target/component.wasm. Generated projects with the same MUSTER_TOOLCHAINS=DIR share the tools that
@@ -59,7 +59,7 @@ pub enum Command {
     Wit(wit::WitArgs),
     /// Show a plugin's world, interface version, imports, grants, size, digest, signatures and settings
     Inspect {
-        /// Bundled plugin name, project directory, or component file next to its manifest (same name, .toml)
+        /// Bundled plugin name, project directory, or component file
         #[arg(value_name = "FILE|NAME")]
         plugin: String,
         /// Settings file whose plugins.trust-keys identify trusted signers

@@ -6,6 +6,7 @@ use muster_command::Failure;
 use muster_core::plugin::PluginKind;
 use muster_rollout::plugins::{self, PluginComponent, SCRIPT_CHECK};
 use muster_settings::Settings;
+use muster_trust::Package;
 use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
 use std::path::{Path, PathBuf};
 
@@ -91,7 +92,7 @@ pub(crate) fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
 fn find(plugin: &str) -> Result<PluginComponent, Failure> {
     match locate(plugin)? {
         PluginLocation::Bundled(component) => Ok(*component),
-        PluginLocation::File(path) if path.with_extension("toml").is_file() => {
+        PluginLocation::File(path) if Package::has_manifest(&path) => {
             sources::check_build(plugin, &path)?;
             plugins::read_plugin(&path).map_err(Failure::failed)
         }

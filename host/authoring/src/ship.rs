@@ -35,7 +35,7 @@ pub struct UnpackArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct PushArgs {
-    /// Project directory, or component file next to its manifest and any signatures
+    /// Project directory, or component file
     #[arg(value_name = "FILE")]
     plugin: String,
     /// Destination: HOST[:PORT]/REPOSITORY[:TAG]

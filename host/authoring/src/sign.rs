@@ -22,7 +22,7 @@ pub struct KeygenArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct SignArgs {
-    /// Project directory, or component file next to its manifest
+    /// Project directory, or component file
     #[arg(value_name = "FILE")]
     plugin: String,
     /// Private key file from `muster plugin keygen` or `openssl genpkey -algorithm ed25519`
@@ -32,7 +32,7 @@ pub struct SignArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct VerifyArgs {
-    /// Project directory, or component file next to its manifest and signatures
+    /// Project directory, or component file
     #[arg(value_name = "FILE")]
     plugin: String,
     #[command(flatten)]

@@ -160,7 +160,7 @@ mod tests {
     fn missing_manifest_or_directory_is_reported_while_it_lasts() {
         let directory = tempfile::tempdir().unwrap();
         let mut watcher = DirectoryWatcher::new(directory.path());
-        fs::write(directory.path().join("own.wasm"), "one").unwrap();
+        fs::write(directory.path().join("own.wasm"), b"\0asm\x0d\0\x01\0").unwrap();
         watcher.scan();
         assert!(watcher.scan().is_empty());
         assert!(watcher.status().files[0].1.refusal.as_ref().unwrap().contains("has no manifest"));

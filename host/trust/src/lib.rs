@@ -8,11 +8,12 @@
 //! - `statement`: the signed message
 //! - `signature`: the `NAME.sig` file
 //! - `policy`: trusted keys and the handling of untrusted plugins
-//! - `package`: the three files of a plugin
+//! - `package`, `manifest`: the files of a plugin, and the manifest inside its component
 //! - `capabilities`: capability differences between versions, and their approval
 
 mod capabilities;
 mod key;
+mod manifest;
 mod package;
 mod policy;
 mod signature;
@@ -23,8 +24,9 @@ pub use capabilities::{
     format_size,
 };
 pub use key::{KeyFileError, SigningKey};
+pub use manifest::{MAX_MANIFEST_BYTES, embedded_manifest, manifest_sections, named_digest, with_digest};
 pub use muster_settings::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
-pub use package::{MAX_MANIFEST_BYTES, Package, PackageError};
+pub use package::{Package, PackageError};
 pub use policy::{PluginOrigin, TrustError, TrustPolicy, TrustStatus};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};
 pub use statement::PackageStatement;

@@ -124,9 +124,8 @@ impl TrustPolicy {
             PluginOrigin::Directory => self.unsigned,
             PluginOrigin::Installed => self.installed,
         };
-        let is_file_tolerated = self.unsigned != UnsignedPolicy::Deny;
         match policy {
-            UnsignedPolicy::Deny if signers.is_empty() && is_file_tolerated => {
+            UnsignedPolicy::Deny if signers.is_empty() && self.accepts_unsigned_files() => {
                 Err(TrustError::UnsignedInstallation)
             }
             UnsignedPolicy::Deny if signers.is_empty() => Err(TrustError::Unsigned),
@@ -144,6 +143,11 @@ impl TrustPolicy {
     /// Returns whether such a plugin needs no signature.
     pub fn accepts_unsigned_installations(&self) -> bool {
         self.installed != UnsignedPolicy::Deny
+    }
+
+    /// Returns whether a file of the plugin directory needs no signature.
+    pub fn accepts_unsigned_files(&self) -> bool {
+        self.unsigned != UnsignedPolicy::Deny
     }
 
     /// Returns the configured name of a key, or `None` if it is not trusted.

@@ -79,7 +79,7 @@ pub use runtime::backtrace::StackFrame;
 pub use runtime::call::CallCost;
 pub use runtime::client_certificates::CheckCertificate;
 pub use runtime::engine::MAX_POOL;
-pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
+pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, custom_section, inspect};
 pub use runtime::metrics::{PluginCounters, PluginMeter};
 pub use runtime::registry::{PluginInfo, PluginState};
 pub use runtime::validation::SettingsReport;

@@ -4,6 +4,7 @@ use crate::LoadError;
 use muster_core::plugin::PluginKind;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
+use std::ops::Range;
 use wasmparser::{BinaryReaderError, Chunk, Parser, Payload};
 
 /// Maximum size of a component.
@@ -68,9 +69,33 @@ pub fn inspect(wasm: &[u8]) -> Result<ComponentInfo, LoadError> {
     Ok(ComponentInfo { kind, world, api, imports, exports, size: wasm.len(), sha256 })
 }
 
+/// Returns the position of the content of the last custom section with this name. Those of nested modules do
+/// not count.
+///
+/// # Errors
+/// Returns [`LoadError::NotAComponent`], also if the file ends within a section.
+pub fn custom_section(wasm: &[u8], name: &str) -> Result<Option<Range<usize>>, LoadError> {
+    if let Some(reason) = diagnose_header(wasm) {
+        return Err(invalid(reason));
+    }
+    let mut found = None;
+    let visited = for_each_section(wasm, |payload| {
+        if let Payload::CustomSection(section) = payload
+            && section.name() == name
+        {
+            found = Some(section.data_offset()..section.range().end);
+        }
+        Ok(())
+    });
+    visited.map(|()| found).map_err(|error| invalid(&error))
+}
+
+fn invalid(reason: &str) -> LoadError {
+    LoadError::NotAComponent(crate::sanitize::one_line(reason, 512))
+}
+
 /// Returns the names of the imports and exports.
 fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
-    let invalid = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
     if let Some(reason) = diagnose_header(wasm) {
         return Err(invalid(reason));
     }

@@ -4,6 +4,7 @@ mod configs;
 mod dns;
 mod dumps;
 mod id_tokens;
+mod manifests;
 mod payload;
 mod requests;
 mod stream;
