@@ -310,6 +310,7 @@ problem_codes! {
     SettingsDiffer: Member,
     PluginsDiffer: Member,
     PluginSkipped: Member,
+    PluginFileMissing: Member,
     LastKnownDiffer: Member,
     MemberNotCompared: Member,
     ReloadFailed: Member,

@@ -53,6 +53,7 @@ const PLUGIN_GROUPS: &[Group] = &[
             ("rollout", OWN),
             ("rollback", OWN),
             ("quarantine", "Stop calling a plugin until you release it"),
+            ("export", OWN),
             ("remove", OWN),
             ("grant, revoke, grants", "Change or show the access of health checks to hosts and secrets"),
             ("bind, unbind, filters", "Change or show which services have a push filter"),

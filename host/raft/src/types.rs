@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Primary"];
+const NEWEST_COMMANDS: &[&str] = &["Primary", "SharePlugin"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -230,12 +230,15 @@ mod tests {
     }
 
     #[test]
-    fn a_recorded_primary_needs_an_upgraded_cluster() {
+    fn the_newest_commands_need_an_upgraded_cluster() {
         let service = muster_core::ServiceKey::new("", "", "orders-db");
         let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
         let command = Command::Primary { service, op, at: muster_core::Millis(1) };
         let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
-        for command in [command, Command::Audited(Box::new(audited))] {
+        let version = muster_core::rollout::VersionId { component: "a".into(), manifest: "b".into() };
+        let kind = muster_core::plugin::PluginKind::HealthCheck;
+        let share = Command::SharePlugin { kind, name: "ping".into(), version: Box::new(version) };
+        for command in [command, Command::Audited(Box::new(audited)), share] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }

@@ -164,7 +164,7 @@ impl CallResult {
         }
         let shown = |result: &Self| result.effects.iter().map(|(text, _)| text.clone()).collect();
         let of_lists = match (&self.subject, origin) {
-            _ if self.is_fault => None,
+            _ if self.is_fault || candidate.is_fault => None,
             (Subject::List(service, subscriber), _) => {
                 let subscriber = format!("{subscriber}{}", origin.remark());
                 Difference::filter(service, subscriber, &shown(self), &shown(candidate))

@@ -5,7 +5,7 @@ use crate::cases;
 use crate::comparison::REFUSAL;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::preparation::PreparationStep;
-use crate::status::{CandidateView, RollbackRecord};
+use crate::status::{CandidateView, PluginPresence, RollbackRecord};
 use crate::trial::VersionTrial;
 use crate::version_store::signing_statement;
 use muster_core::Millis;
@@ -43,8 +43,8 @@ pub(crate) struct PluginRollouts {
     pub(crate) unavailable: BTreeSet<PluginDigests>,
     /// The files that are being fetched, or were fetched and refused.
     pub(crate) requested: BTreeSet<PluginDigests>,
-    /// The serial of the latest installation, and when this node learned of it.
-    pub(crate) installation: (u64, Millis),
+    /// The serial of the latest installation.
+    pub(crate) installation: u64,
     /// The earliest time of the next automatic proposal.
     pub(crate) next_proposal: Millis,
     /// Whether an automatic proposal is in flight.
@@ -53,6 +53,9 @@ pub(crate) struct PluginRollouts {
     pub(crate) unanimous: bool,
     /// The reason why this node does not follow the row, as a sentence about the node.
     pub(crate) obstacle: Option<String>,
+    pub(crate) presence: PluginPresence,
+    /// When this node last looked for the plugin's users, and whether it had any.
+    pub(crate) usage: Option<(Millis, bool)>,
 }
 
 impl PluginRollouts {

@@ -128,9 +128,6 @@ impl Comparer<'_> {
         let found = match call(self.candidate, case, self.secrets, round).await {
             None => return Ok(Behaviour::Unknown),
             Some(Err(reason)) => return Err(failure(&reason)),
-            Some(Ok(found)) if found.is_fault && !expected.is_fault => {
-                return Err(failure(&found.summary.message));
-            }
             Some(Ok(found)) => found,
         };
         let Some(difference) = expected.difference(&found, &case.origin) else { return Ok(Behaviour::Same) };

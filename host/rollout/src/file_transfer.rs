@@ -84,23 +84,6 @@ pub(crate) async fn fetch(links: &MemberLinks, digests: &PluginDigests) -> Optio
     None
 }
 
-/// Returns whether a connected member has the files of a version. None of their content is transferred.
-pub(crate) async fn is_on_any_member(links: &MemberLinks, digests: &PluginDigests) -> bool {
-    for member in links.connected() {
-        let mut has_all = true;
-        for name in file_names(digests) {
-            let request = PluginChunkRequest { name, from: MAX_COMPONENT_BYTES as u64 };
-            let chunk =
-                links.request::<Option<PluginFileChunk>>(NodeId(member), FETCH_FILE, &request, CHUNK_TIMEOUT);
-            has_all = has_all && matches!(chunk.await, Ok(Some(_)));
-        }
-        if has_all {
-            return true;
-        }
-    }
-    false
-}
-
 async fn fetch_package(
     links: &MemberLinks,
     member: NodeId,

@@ -21,11 +21,13 @@
 //! - `preparation`, `validation`: verify, compile and validate a candidate.
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
+//! - `arrival`: lets a command wait for a plugin whose file has just been copied.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
 //! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins
 //!   that keep failing.
 //! - `http`: the routes.
 
+mod arrival;
 mod backup;
 mod call_input;
 mod call_log;
@@ -65,7 +67,7 @@ pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, SKIPPED_FILES, VersionReporter, VersionsRequest};
 pub use selection::{PluginSelection, SkippedFile};
-pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
+pub use status::{CandidateView, MembersView, PluginPresence, RollbackRecord, RolloutView};
 pub use task::RolloutContext;
 pub use trial::{ActiveTrials, TrialCall, VersionTrial};
 pub use version_store::{PluginFiles, PluginStore};

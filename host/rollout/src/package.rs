@@ -26,7 +26,7 @@ impl PluginPackage {
         Ok(Self { component: PluginComponent { origin, wasm: files.wasm.clone(), manifest }, files })
     }
 
-    /// Reads `NAME.wasm`, `NAME.toml` and, if it exists, `NAME.sig`.
+    /// Reads `NAME.wasm` and, if they exist, `NAME.toml` and `NAME.sig`.
     ///
     /// # Errors
     /// See [`PluginsError`].
@@ -72,6 +72,14 @@ pub(crate) fn verify(
     origin: VersionOrigin,
 ) -> Result<(), String> {
     check_trust(package, trust, origin).map_err(|error| error.to_string())?;
+    check_component(package)
+}
+
+/// Checks that the component is complete, and is the one that its manifest describes.
+///
+/// # Errors
+/// Returns a message for the operator.
+pub(crate) fn check_component(package: &PluginPackage) -> Result<(), String> {
     let PluginComponent { wasm, manifest, .. } = &package.component;
     let found = muster_wasm::inspect(wasm).map_err(|error| error.to_string())?;
     let plugin = &manifest.plugin;
@@ -92,7 +100,7 @@ pub(crate) fn verify(
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum VersionOrigin {
-    /// `plugins.directory`. The version is removed with its file.
+    /// The plugin directory of this node, or of another member.
     #[serde(rename = "folder")]
     Directory,
     /// The API or another member, or a file that the other members would accept too.

@@ -223,6 +223,11 @@ impl PluginFailures {
         failures.any(|failure| failure.target.as_deref() == Some(name) && is_lasting(failure))
     }
 
+    /// Returns whether the last call of the lookup has failed.
+    pub fn is_lookup_failing(&self) -> bool {
+        !self.entries(FailureKind::Lookup as usize).is_empty()
+    }
+
     /// Returns the lasting failures.
     pub fn lasting(&self, date: Millis) -> LastingFailures {
         let mut all = LastingFailures::default();

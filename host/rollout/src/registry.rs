@@ -54,6 +54,9 @@ pub trait RolloutRegistry: Send + Sync {
     /// Returns the call of the lookup in use, with its secrets unresolved, if it is the plugin `name`.
     fn lookup_call(&self, name: &str) -> Option<LookupCall>;
 
+    /// Returns whether the last call of the lookup in use has failed.
+    fn is_lookup_failing(&self) -> bool;
+
     /// Checks that a version of the lookup in use lists every connected member, or returns the reason.
     fn check_lookup<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<(), String>>;
 

@@ -139,7 +139,11 @@ impl VersionReporter {
         let history = view.history.iter().find(|history| history.digests == digests);
         let last = history.and_then(|history| history.story(|id| self.member_name(id)).pop());
         if let Some(last) = last.filter(|last| last.code.as_deref() == Some("rolled-back")) {
-            return Some(format!("{install}; it was {}", last.text));
+            let remedy = match view.active {
+                Some(_) => format!("replace the file by `muster plugin export {}`", view.name),
+                None => "delete the file".to_owned(),
+            };
+            return Some(format!("it was {}; {remedy}, or, {install}", last.text));
         }
         let (_, is_previous) = view.ignored_file.as_ref().filter(|(version, _)| *version == digests)?;
         let rollback = format!("to go back to it, run `muster plugin rollback {}`", view.name);
@@ -193,6 +197,7 @@ impl VersionReporter {
             failed: rolled_back.last().map(|record| self.rollback(record)),
             obstacle: view.and_then(|view| view.obstacle.clone()),
             has_previous: view.is_some_and(|view| view.has_previous),
+            previous_was_quarantined: view.is_some_and(|view| view.was_previous_quarantined),
             previous: view.and_then(|view| view.previous.as_ref()).map(|item| item.component.clone()),
         }
     }

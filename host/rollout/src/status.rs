@@ -16,12 +16,16 @@ pub struct RolloutView {
     pub kind: PluginKind,
     /// Plugin name.
     pub name: String,
+    /// Where its files are missing.
+    pub presence: PluginPresence,
     /// The active version; `None` if it is bundled.
     pub active: Option<VersionId>,
     /// The previous version; `None` if it is bundled or there is none.
     pub previous: Option<VersionId>,
     /// Whether there is a version to roll back to.
     pub has_previous: bool,
+    /// Whether that version was in quarantine when it was replaced.
+    pub was_previous_quarantined: bool,
     /// The digests of the trusted signatures that this node has for the active version.
     pub signatures: Vec<String>,
     /// The reason why this node does not follow the cluster, as a sentence about the node.
@@ -45,6 +49,19 @@ impl RolloutView {
     pub fn label(&self) -> String {
         format!("{} ({})", self.name, self.kind.world())
     }
+}
+
+/// Whether a node has a plugin where it needs it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PluginPresence {
+    /// It runs no version, but is fetching or preparing one.
+    pub is_arriving: bool,
+    /// It runs no version, although the cluster has one and it is in use.
+    pub is_missing: bool,
+    /// It came from a plugin directory, is not in this node's, and is not in use.
+    pub is_abandoned: bool,
+    /// The node needs it at a start, but its plugin directory lacks the active version.
+    pub needs_copy: bool,
 }
 
 /// The members' progress with a candidate.

@@ -59,7 +59,11 @@ impl PluginUsers {
             PluginKind::MemberLookup => add(&lookup.kind, &lookup.settings, "lookup.settings"),
             PluginKind::PushFilter => {
                 for filter in filters.iter().chain(&registry.cluster_filters()) {
-                    add(&filter.plugin, &filter.settings, "a filter that is in use");
+                    add(
+                        &filter.plugin,
+                        &filter.settings,
+                        &format!("the filter for {}", filter.scope.names()),
+                    );
                 }
             }
         }

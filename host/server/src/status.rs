@@ -20,7 +20,7 @@ use muster_core::{Millis, ServiceKey};
 use muster_raft::{JoinState, RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_rollout::plugin_failures::PluginFailures;
-use muster_rollout::{RolloutHandle, VersionReporter};
+use muster_rollout::{PluginPresence, RolloutHandle, VersionReporter};
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
@@ -164,6 +164,9 @@ impl StatusCollector {
         let paused = views.iter().filter(|view| {
             view.candidate.as_ref().is_some_and(|candidate| candidate.rollout.stage() == RolloutStage::Paused)
         });
+        let plugins_that = |is_selected: fn(PluginPresence) -> bool| {
+            views.iter().filter(|view| is_selected(view.presence)).map(|view| view.name.clone()).collect()
+        };
         StatusReport {
             address: members.load().first().map(|member| member.address.clone()),
             version: concat!("muster-", env!("CARGO_PKG_VERSION")).into(),
@@ -191,6 +194,9 @@ impl StatusCollector {
                 .iter()
                 .filter_map(|view| Some((view.label(), view.obstacle.clone()?)))
                 .collect(),
+            missing_plugins: plugins_that(|presence| presence.is_missing),
+            abandoned_plugins: plugins_that(|presence| presence.is_abandoned),
+            uncopied_plugins: plugins_that(|presence| presence.needs_copy),
             skipped_plugin_files: Some(versions.skipped_files(None)),
         }
     }

@@ -31,6 +31,14 @@ pub fn component(name: &str) -> Vec<u8> {
     bytes
 }
 
+/// Returns a component with its manifest embedded. It has no checksum, which is optional.
+pub fn with_manifest(component: &[u8], manifest: &str) -> Vec<u8> {
+    let content = [b"\x0fmuster-manifest", manifest.as_bytes()].concat();
+    // The size is in LEB128, which may be padded.
+    let size = [content.len() as u8 | 0x80, (content.len() >> 7) as u8];
+    [component, &[0], &size, &content].concat()
+}
+
 /// The bytes that a guest with selectable defects contains until it is patched.
 const DEFECT_PLACEHOLDER: &[u8] = b"wrong=honest          ";
 

@@ -99,8 +99,10 @@ impl Site {
         let (state, status) = self.wait(&version, &["active", "paused", "failed"]);
         assert_eq!(state == "active", is_late, "{mutation}: {status:#}");
         mutate.into_iter().for_each(|mutate| mutate());
+        // A returned fault is a difference if the test cases show it.
+        let malfunctions = ["trap", "invalid", "empty", "fault"];
         let is_malfunction =
-            ["trap", "fault", "invalid", "empty"].iter().any(|name| mutation.starts_with(name));
+            malfunctions[..if is_late { 4 } else { 2 }].iter().any(|name| mutation.starts_with(name));
         // A version that is taken off probation shows as failed until it is the candidate again.
         let (_, status) = self.wait(&version, &[if is_malfunction { "failed" } else { "paused" }]);
         if !is_malfunction {

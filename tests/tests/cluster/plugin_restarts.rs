@@ -3,7 +3,7 @@
 use crate::list_rollouts::wait_writable;
 use crate::lookup::member_config;
 use crate::plugins::short_stages;
-use muster_test_guests::component;
+use muster_test_guests::{component, with_manifest};
 use muster_tests::cli::{muster, muster_at};
 use muster_tests::node::{START_DEADLINE, command};
 use muster_tests::process::Process;
@@ -61,7 +61,7 @@ fn wait_output(node: &Node, command: &str, code: i32, texts: &[&str]) -> String 
 }
 
 #[test]
-fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
+fn one_file_at_one_member_reaches_the_other_and_a_bad_file_changes_nothing() {
     let directories = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
     let next = Cell::new(0);
     let mut cluster = Cluster::start_with(2, |config| {
@@ -74,29 +74,34 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
     cluster.all().for_each(wait_writable);
     let members = cluster.node(0).get("/nacos/v3/admin/muster/plugins/versions?scope=cluster").data();
     let other = members[1]["member"].as_str().expect("the address of its proxy");
-    let inactive = format!("guest is not active on {other}");
-    write_plugin(&directories[0], CHECK, "connects");
-    wait_output(cluster.node(0), "plugin status guest", 0, &["the first version", &inactive]);
-    wait_output(cluster.node(0), "status", 0, &[&format!("{other} lacks trusted files of guest")]);
     cluster.node(0).post("/nacos/v1/ns/service?serviceName=cache").ok();
-    wait_output(cluster.node(0), "service check cache guest", 0, &[&inactive]);
+    let file = with_manifest(&component("connects"), CHECK);
+    let paths = directories.each_ref().map(|directory| directory.path().join("dropped.wasm"));
+    std::fs::write(&paths[0], &file).expect("written");
+    let (code, output) = muster_at(cluster.node(1), &["service", "check", "cache", "guest"]);
+    assert_eq!(code, Some(0), "the next command may follow at once, at any member: {output}");
+    let first = active_version(cluster.node(0));
 
     let skips = format!("{other} skips ");
-    for (manifest, reason) in
-        [("[plugin", "dropped.toml: manifest"), (LOOKUP, "the component is a health-check")]
-    {
-        write_plugin(&directories[1], manifest, "connects");
-        wait_output(cluster.node(0), "plugin status", 0, &[&skips, reason]);
+    for (content, reason) in [
+        (file[..file.len() / 2].to_vec(), "not a WebAssembly component"),
+        (b"<html>".to_vec(), "magic number"),
+        (with_manifest(&component("connects"), "[plugin"), "the embedded one is damaged"),
+        (with_manifest(&component("connects"), LOOKUP), "the component is a health-check"),
+    ] {
+        std::fs::write(&paths[1], content).expect("written");
         wait_output(cluster.node(0), "status", 0, &[&skips, reason]);
+        assert!(cluster.all().all(|node| active_version(node) == first), "{reason}");
     }
 
-    write_plugin(&directories[1], CHECK, "connects");
-    wait_output(cluster.node(1), "plugin status guest", 0, &["the first version"]);
+    std::fs::remove_file(&paths[0]).expect("removed");
     cluster.kill(0);
     cluster.revive(0);
     cluster.all().for_each(wait_writable);
-    let output = wait_output(cluster.node(0), "plugin status guest", 0, &["the first version"]);
-    assert!(!output.contains(&inactive) && !output.contains(&skips), "{output}");
+    assert_eq!(active_version(cluster.node(0)), first, "only a command removes a plugin");
+    wait_output(cluster.node(0), &format!("plugin export guest --out {}", paths[1].display()), 0, &[]);
+    assert_eq!(std::fs::read(&paths[1]).expect("exported"), file);
+    assert!(!paths[1].with_extension("toml").exists());
 
     // Only one member probes the instance, but both finish the rollout of a new version.
     let port = cluster.node(0).port();
@@ -104,9 +109,10 @@ fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
         .node(0)
         .post(format!("/nacos/v1/ns/instance?serviceName=cache&ip=127.0.0.1&port={port}&ephemeral=false"))
         .ok();
-    for (node, directory) in cluster.all().zip(&directories) {
+    for (node, path) in cluster.all().zip(&paths) {
         wait_output(node, "instance list cache", 0, &[&format!("127.0.0.1:{port}")]);
-        write_plugin(directory, &format!("{CHECK}# the second version"), "connects");
+        std::fs::write(path.with_extension("toml"), format!("{CHECK}# the second version")).expect("written");
+        std::fs::write(path, &file).expect("written");
     }
     for node in cluster.all() {
         wait_output(node, "plugin status guest", 0, &["active, replacing"]);
@@ -144,7 +150,7 @@ fn check_one_rollback_reaches_both(cluster: &mut Cluster) {
         cluster.node(1),
         "plugin status guest",
         0,
-        &["an operator rolled it back", "muster plugin install"],
+        &["an operator rolled it back", "muster plugin export guest"],
     );
 }
 
@@ -226,6 +232,17 @@ fn a_refused_check_is_rolled_out_once_the_settings_accept_it() {
     node.stop();
     node.start_again_with(config);
     eventually(START_DEADLINE, || ensure(active_version(&node).is_string(), || node.log()));
+}
+
+#[test]
+fn status_names_an_unused_plugin_whose_file_is_gone() {
+    let (config, directory) = with_directory(Config::new());
+    write_plugin(&directory, CHECK, "connects");
+    let node = Node::with(config);
+    std::fs::remove_file(directory.path().join("dropped.wasm")).expect("removed");
+    wait_output(&node, "status", 0, &["guest is unused", "muster plugin remove guest"]);
+    wait_output(&node, "plugin remove guest", 0, &["Removed guest"]);
+    eventually(START_DEADLINE, || ensure(active_version(&node).is_null(), || node.log()));
 }
 
 #[test]

@@ -5,10 +5,12 @@
 //! `SEEDS=0..12 cargo test -p muster-tests --test cluster rollout_accidents` runs more seeds.
 
 use crate::rollouts::{MASTER, Plugin, REPLICA, Redis, TIMEOUT, timers};
+use muster_test_guests::with_manifest;
 use muster_tests::cli::{muster, muster_at};
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Http, Node, Request, eventually};
+use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -23,41 +25,73 @@ const NAME: &str = "redis-a";
 /// Several probes of every instance.
 const OBSERVATION_TIME: Duration = Duration::from_secs(2);
 
+/// Longer than the two scans after which a node takes a file for complete.
+const COPY_GAP: Duration = Duration::from_millis(1_600);
+
+/// How the files of a version reach the plugin directories.
+#[derive(Clone, Copy)]
+struct Copying {
+    /// The extensions of the files, in their order of arrival.
+    order: &'static [&'static str],
+    /// Whether the first half of each file arrives first.
+    is_in_parts: bool,
+    members: &'static [usize],
+}
+
+const AT_ONCE: Copying = Copying { order: &["toml", "wasm"], is_in_parts: false, members: &[0, 1, 2] };
+/// As Ansible and rsync copy.
+const SLOW_COPIES: [Copying; 5] = [
+    Copying { order: &["wasm", "toml"], is_in_parts: false, members: &[1] },
+    Copying { order: &["wasm"], is_in_parts: true, members: &[2] },
+    Copying { order: &["toml", "wasm"], is_in_parts: true, members: &[0, 1, 2] },
+    Copying { order: &["wasm", "toml"], is_in_parts: true, members: &[0, 1, 2] },
+    Copying { order: &["wasm"], is_in_parts: false, members: &[0, 2] },
+];
+
 /// Three members with a plugin directory each, which check three healthy servers and a sick one.
 struct Site {
     cluster: Cluster,
     directories: [TempDir; 3],
     servers: [Redis; 4],
+    copying: Copying,
 }
 
-/// Writes a version. The comment makes it a new one that needs no compilation.
-fn write_version(directory: &Path, variant: &str, comment: &str) -> PathBuf {
+/// Returns a file that a build writes. The comment makes it a new version.
+fn built_file(extension: &str, variant: &str, comment: &str) -> Vec<u8> {
     let plugin = Plugin::new('a', []);
-    let files =
-        [("wasm", plugin.component(variant)), ("toml", format!("{}# {comment}", plugin.manifest()).into())];
-    for (extension, content) in files {
+    let manifest = format!("{}# {comment}\n", plugin.manifest());
+    let wasm = with_manifest(&plugin.component(variant), &manifest);
+    let sha256: String = digest(&SHA256, &wasm).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    let manifest = manifest.replacen("[plugin]\n", &format!("[plugin]\nsha256 = \"{sha256}\"\n"), 1);
+    if extension == "wasm" { wasm } else { manifest.into() }
+}
+
+fn write_version(directory: &Path, extensions: &[&str], variant: &str, comment: &str) -> PathBuf {
+    for extension in extensions {
+        let content = built_file(extension, variant, comment);
         std::fs::write(directory.join("redis").with_extension(extension), content).expect("written");
     }
     directory.join("redis.wasm")
 }
 
 impl Site {
-    fn start(files_travel: bool, program: Option<PathBuf>) -> Self {
+    fn start(copying: Copying, accepts_uploads: bool, program: Option<PathBuf>) -> Self {
         let directories = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
-        directories.iter().for_each(|directory| drop(write_version(directory.path(), RIGHT, "first")));
+        for member in copying.members {
+            write_version(directories[*member].path(), copying.order, RIGHT, "first");
+        }
         let next = Cell::new(0);
         let cluster = Cluster::start_with(3, |config| {
             let directory = directories[next.replace(next.get() + 1)].path().to_string_lossy();
             let config = timers(config, "500ms")
                 .text("plugins", "directory", &directory)
                 .with_program(program.clone());
-            if files_travel { config.text("plugins", "unsigned", "warn") } else { config }
+            if accepts_uploads { config.text("plugins", "unsigned", "warn") } else { config }
         });
-        let site =
-            Self { cluster, directories, servers: [REPLICA, MASTER, MASTER, MASTER].map(Redis::start) };
+        let servers = [REPLICA, MASTER, MASTER, MASTER].map(Redis::start);
+        let site = Self { cluster, directories, servers, copying };
         site.wait_whole();
         site.plugin().register(&site.servers);
-        site.plugin().wait_healthy(3);
         site
     }
 
@@ -78,19 +112,25 @@ impl Site {
     }
 
     fn copy(&self, members: &[usize], variant: &str, comment: &str) {
-        members
-            .iter()
-            .for_each(|member| drop(write_version(self.directories[*member].path(), variant, comment)));
+        let Copying { order, is_in_parts, .. } = self.copying;
+        for extension in order {
+            let content = built_file(extension, variant, comment);
+            for length in is_in_parts.then_some(content.len() / 2).into_iter().chain([content.len()]) {
+                for directory in members.iter().map(|member| self.directories[*member].path()) {
+                    let path = directory.join("redis").with_extension(extension);
+                    std::fs::write(path, &content[..length]).expect("written");
+                }
+                pause(COPY_GAP);
+            }
+        }
     }
 
-    /// Copies a version to all members, or installs it through one.
+    /// Copies a version, or installs it through a member.
     fn deliver(&self, installer: Option<usize>, variant: &str, comment: &str) {
-        let Some(member) = installer else { return self.copy(&[0, 1, 2], variant, comment) };
+        let Some(member) = installer else { return self.copy(self.copying.members, variant, comment) };
         let directory = TempDir::new().expect("a temporary directory");
-        self.command(
-            member,
-            &["install", &write_version(directory.path(), variant, comment).to_string_lossy()],
-        );
+        let file = write_version(directory.path(), self.copying.order, variant, comment);
+        self.command(member, &["install", &file.to_string_lossy()]);
     }
 
     #[track_caller]
@@ -111,6 +151,7 @@ impl Site {
 
     /// Runs `work`, and asserts that no member lists the sick server as healthy meanwhile.
     fn watch(&mut self, work: impl FnOnce(&mut Self)) {
+        self.plugin().wait_healthy(3);
         let members: Vec<Http> = self.cluster.all().map(Node::http).collect();
         let sick = self.servers[0].port;
         let (running, stopped) = mpsc::sync_channel::<()>(1);
@@ -149,10 +190,10 @@ impl Site {
 }
 
 fn run_seed(seed: usize) {
-    // An unsigned file is installed only where it may travel.
+    // Only odd seeds accept an unsigned upload.
     let installer = (seed % 4 == 3).then_some(seed % 3);
     let victim = |step: usize| (seed / 4 + step) % 3;
-    Site::start(seed % 2 == 1, None).watch(|site| {
+    Site::start(SLOW_COPIES[seed % SLOW_COPIES.len()], seed % 2 == 1, None).watch(|site| {
         let first = site.status(0)["versions"][0]["manifestSha256"].clone();
         site.deliver(installer, WRONG, "wrong");
         site.plugin().wait(|status| status["rollout"]["stage"] == "paused");
@@ -164,9 +205,11 @@ fn run_seed(seed: usize) {
         site.crash(victim(0), seed % 3 != 1);
         site.command(victim(1), &["rollback", NAME]);
         site.crash(victim(1), true);
+        let (code, output) = muster_at(site.cluster.node(0), &["status", "--wait"]);
+        assert_eq!(code, Some(0), "{output}");
         for status in [0, 1, 2].map(|member| site.status(member)) {
-            let is_active = status["versions"][0]["state"] == "active";
-            assert!(!is_active || status["versions"][0]["manifestSha256"] == first, "{status:#}");
+            let version = &status["versions"][0];
+            assert!(version["state"] == "active" && version["manifestSha256"] == first, "{status:#}");
         }
         site.deliver(installer, RIGHT, "second");
         site.crash(victim(2), false);
@@ -187,7 +230,7 @@ fn no_paused_or_rolled_back_version_revives_a_sick_server() {
 
 #[test]
 fn rollback_is_refused_unless_a_member_has_the_previous_version() {
-    let mut site = Site::start(false, None);
+    let mut site = Site::start(AT_ONCE, false, None);
     let manifest = |site: &Site| site.status(0)["versions"][0]["manifestSha256"].clone();
     let first = manifest(&site);
     site.deliver(None, RIGHT, "second");
@@ -205,12 +248,29 @@ fn rollback_is_refused_unless_a_member_has_the_previous_version() {
     assert_eq!(manifest(&site), second);
 }
 
+#[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+fn last_release() -> PathBuf {
+    std::env::var_os("MUSTER_RELEASE_BIN").expect("MUSTER_RELEASE_BIN names the release").into()
+}
+
+#[test]
+#[ignore = "needs the last release, which `tests/run upgrade` builds"]
+fn a_plugin_of_the_last_release_that_two_members_have_reaches_the_third() {
+    let mut site = Site::start(Copying { members: &[0, 1], ..AT_ONCE }, false, Some(last_release()));
+    Plugin::new('a', [site.cluster.node(2)])
+        .wait(|status| status["obstacle"].to_string().contains("the active version"));
+    for member in 0..3 {
+        site.cluster.upgrade(member);
+        site.wait_whole();
+    }
+    site.wait_replaced(&Value::Null);
+}
+
 /// Returns a site of the last release. Only the member that probes the sick server has the wrong version,
 /// which it has paused.
 fn released_site_with_a_pause() -> (Site, usize) {
-    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
-    let release = std::env::var_os("MUSTER_RELEASE_BIN").expect("MUSTER_RELEASE_BIN names the release");
-    let site = Site::start(false, Some(release.into()));
+    let site = Site::start(AT_ONCE, false, Some(last_release()));
+    site.plugin().wait_healthy(3);
     // The others only give second opinions, which are not recorded.
     let witness = eventually(TIMEOUT, || {
         let has_failure = |member: &usize| site.status(*member)["recorded"].to_string().contains("failed");
@@ -256,8 +316,9 @@ fn a_rollback_of_the_last_release_outlasts_the_upgrade_and_a_new_disk() {
         site.plugin()
             .wait(|status| status["versions"][0]["manifestSha256"] == first && status["rollout"].is_null());
         site.crash(witness, true);
-        let plugin = Plugin::new('a', [site.cluster.node(witness)]);
-        plugin.wait(|status| status["obstacle"].to_string().contains("the active version"));
+        site.plugin().wait(|status| {
+            status["versions"][0]["state"] == "active" && status["versions"][0]["manifestSha256"] == first
+        });
         site.copy(&[0, 1, 2], RIGHT, "second");
         site.wait_replaced(&first);
     });

@@ -86,6 +86,7 @@ fn the_binding_of_a_missing_filter_is_listed_and_applies_its_fault_policy() {
     plugin_ok(&node, &["bind", "guest", "--service", "lacking", "--on-fault", "none", "--timeout", "5s"]);
     node.stop();
     std::fs::remove_file(dir.path().join("guest.wasm")).expect("removed");
+    std::fs::remove_dir_all(node.data().join("plugins")).expect("removed");
     node.start_again();
     register(&node, "lacking", "127.0.0.1", &LONG_LIVED.replace("metadata=", "metadata=zone%3Db%2C"));
     assert_eq!(host_count(&node, "lacking"), 0);

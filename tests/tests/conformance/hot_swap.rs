@@ -442,7 +442,7 @@ fn new_version_ends_a_quarantine_permanently() {
 
     plugin_ok(&node, &["quarantine", "guest"]);
     let output = plugin_ok(&node, &["rollback", "guest"]);
-    assert!(output.contains("active"), "{output}");
+    assert!(output.contains("active") && output.contains("was in quarantine"), "{output}");
     change_another(&node);
     assert_eq!(active_digest(&node), first);
 }

@@ -21,15 +21,16 @@ fn candidate_that_loses_members_is_stopped_before_use() {
         Node::with(Config::new().text("plugins", "directory", &directory).text("lookup", "type", "guest"));
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
-    for (variant, reason) in [
-        ("nobody", "where the active version does not: it finds no members"),
-        ("others", "127.0.0.77"),
-        ("breaks", "where the active version does not: guest: trapped"),
+    // A returned fault is how a lookup refuses an input, so an operator may accept it.
+    for (variant, outcome, reason) in [
+        ("nobody", "rollout", "it finds no members"),
+        ("others", "rollout", "127.0.0.77"),
+        ("breaks", "failed", "where the active version does not: guest: trapped"),
     ] {
         write_guest(variant);
         eventually(Duration::from_secs(60), || {
-            let all = versions().to_string();
-            ensure(all.contains(reason), || format!("{variant}: {all}"))
+            let all = versions();
+            ensure(all[0][outcome].to_string().contains(reason), || format!("{variant}: {all}"))
         });
         assert_eq!(versions()[0]["versions"][0]["sha256"], first, "{variant}");
     }

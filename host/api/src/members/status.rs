@@ -140,6 +140,15 @@ types! {
         /// The `obstacle` of each plugin that has one, by `NAME (KIND)`.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         pub plugin_obstacles: BTreeMap<String, String>,
+        /// The plugins that are in use, and of which it runs no version.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_plugins: Vec<String>,
+        /// The unused plugins that came from a plugin directory, and are not in its own.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub abandoned_plugins: Vec<String>,
+        /// The plugins that it needs at a start, and whose active version is not in its plugin directory.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub uncopied_plugins: Vec<String>,
     }
 
     #[derive(Default)]

@@ -22,6 +22,7 @@ pub const COMPONENT_MEDIA_TYPE: &str = "application/wasm";
 routes! {
     ListPlugins: Get "/v3/admin/muster/plugins", Read Plugins => Vec<Plugin>;
     ListPluginVersions: Get "/v3/admin/muster/plugins/versions", Read Plugins => PluginVersionList;
+    ExportPlugin: Get "/v3/admin/muster/plugins/export", Read Plugins => ExportedPlugin;
     InstallPlugin: Post "/v3/admin/muster/plugins/install", Write Plugins => InstalledPlugin,
         input = Input::Upload(COMPONENT_MEDIA_TYPE);
     AcceptPlugin: Post "/v3/admin/muster/plugins/accept", Write Plugins => String;
@@ -81,6 +82,27 @@ types! {
         /// Omitted if it has no signature.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub signature_sha256: Option<String>,
+    }
+
+    /// Get the files of the active version. The component comes in parts of 512 KiB.
+    pub struct ExportPlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+        /// The position of the part in the component. Default: 0.
+        pub offset: Option<u64>,
+    }
+
+    pub struct ExportedPlugin {
+        /// Of the whole component.
+        pub sha256: String,
+        /// Of the whole component, in bytes.
+        pub size: u64,
+        /// A part of the component, in base64.
+        pub part: String,
+        pub manifest: String,
+        /// Omitted if it has no signature.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub signature: Option<String>,
     }
 
     /// Identifies a plugin.

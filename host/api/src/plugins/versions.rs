@@ -91,6 +91,9 @@ types! {
         pub has_previous: bool,
         /// SHA-256 of the previous version; null if it is bundled.
         pub previous: Option<String>,
+        /// Whether the previous version was in quarantine when it was replaced.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub previous_was_quarantined: bool,
     }
 
     /// Counters are totals since this member compiled the version. They are null before that and after a

@@ -59,8 +59,7 @@ fn check_warnings(members: &[MemberPlugins], name: &str) -> Vec<String> {
     let missing = lacking(members, kind, name).filter(|_| exists).map(|lacking| {
         format!(
             "the check {name} is not active on {lacking}. Instances that are probed from there keep their \
-             health, unchecked. Copy its files into plugins.directory there, or see `muster plugin status \
-             {name} --cluster`."
+             health, unchecked, until it has the files. See `muster plugin status {name} --cluster`."
         )
     });
     missing.into_iter().chain(member_warnings(members)).collect()

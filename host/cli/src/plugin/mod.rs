@@ -2,6 +2,7 @@
 
 mod availability;
 mod confirmation;
+mod export;
 mod filters;
 mod grants;
 mod labels;
@@ -24,6 +25,8 @@ pub(super) enum Command {
     Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version
     Rollback(versions::RollbackArgs),
+    /// Write the files of the active version
+    Export(export::ExportArgs),
     /// Remove all versions of a plugin that is not in use, on all members
     Remove(versions::PluginNameArgs),
     /// Stop calling a plugin until --release; its instances keep their current health
@@ -63,6 +66,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Accept(plugin) => versions::accept(&plugin),
         Command::Rollout(promote) => versions::promote(&promote),
         Command::Rollback(plugin) => versions::rollback(&plugin),
+        Command::Export(arguments) => export::export(&arguments),
         Command::Remove(plugin) => versions::remove(&plugin),
         Command::Quarantine(quarantine) => versions::quarantine(&quarantine),
         Command::Grant(grant) => grants::grant(&grant),

@@ -29,7 +29,7 @@ const POLLS_AFTER_PAUSE: u32 = 5;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct InstallArgs {
-    /// Component file, next to its manifest (same name, .toml) and signatures (.sig)
+    /// Component file; its manifest (same name, .toml) and signatures (.sig) are read too, if they exist
     #[arg(value_name = "FILE.wasm")]
     file: PathBuf,
     /// Approve additional capabilities, using the `package` digest from `muster plugin diff`
@@ -46,12 +46,12 @@ pub(crate) struct InstallArgs {
 pub(crate) struct PluginNameArgs {
     /// Name of the plugin
     #[arg(value_name = "NAME")]
-    name: String,
+    pub(super) name: String,
     /// health-check, member-lookup, push-filter, event-hook or config-validator, if the name is ambiguous
     #[arg(long)]
     kind: Option<String>,
     #[command(flatten)]
-    server: NodeClient,
+    pub(super) server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
@@ -96,7 +96,7 @@ pub(crate) struct PluginStatusArgs {
 }
 
 impl PluginNameArgs {
-    fn params(&self) -> PluginParams {
+    pub(super) fn params(&self) -> PluginParams {
         PluginParams { name: self.name.clone(), kind: self.kind.clone() }
     }
 
@@ -106,6 +106,13 @@ impl PluginNameArgs {
         runtime()?.block_on(async {
             // A status that cannot be read must not prevent a rollback.
             let before = read_members(&self.server, &self.name, kind).await.unwrap_or_default();
+            if before.iter().flat_map(availability::plugins).any(returns_to_quarantined) {
+                warn(format!(
+                    "the previous version of {} was in quarantine when it was replaced, and a rollback runs \
+                     it again",
+                    self.name
+                ));
+            }
             let result = self.server.call(command).await;
             if result.is_err()
                 && before.iter().any(|one| !availability::plugins(one).is_empty())
@@ -144,6 +151,11 @@ impl PluginNameArgs {
         print_line(&as_text(select(plugins, self.kind.as_deref(), &self.name)?));
         Ok(exit::OK)
     }
+}
+
+/// Returns whether a rollback would restore a version that was in quarantine, and not discard a candidate.
+fn returns_to_quarantined(plugin: &PluginVersions) -> bool {
+    plugin.previous_was_quarantined && plugin.in_use().count() == 1
 }
 
 pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {

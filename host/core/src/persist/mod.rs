@@ -499,6 +499,15 @@ pub enum Command {
     AccessKeepingRoles(Box<AccessCommand>),
     /// Updates the check records of persistent instances, skipping removed ones.
     RecordChecks(Vec<CheckUpdate>),
+    /// Notes that a member's plugin directory has had a version, so that it travels without a signature.
+    SharePlugin {
+        /// Plugin kind.
+        kind: PluginKind,
+        /// Plugin name.
+        name: String,
+        /// The version.
+        version: Box<rollout::VersionId>,
+    },
     /// Changes the versions of a plugin.
     PluginVersions {
         /// Plugin kind.
@@ -661,6 +670,9 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
         Command::Plugin { kind, name, op } => {
             naming::update_plugin(rows, (*kind, name), |row| rollout::apply_op(row, op))?
+        }
+        Command::SharePlugin { kind, name, version } => {
+            naming::update_plugin(rows, (*kind, name), |row| rollout::share_version(row, version))?
         }
         Command::PluginVersions { kind, name, op } => {
             naming::update_plugin(rows, (*kind, name), |row| rollout::apply_version_op(row, op))?

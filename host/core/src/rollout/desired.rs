@@ -45,6 +45,10 @@ pub struct DesiredPlugin {
     /// Differences of the most recently installed version.
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
+    /// The serial of the last version that was active without accepted differences when its review was
+    /// replaced. No operation reads it, so it does no harm that a member of 0.8.0 does not set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unaccepted_serial: Option<u64>,
     /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownVersion>,
@@ -290,6 +294,30 @@ pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlu
 }
 
 impl DesiredPlugin {
+    /// Returns whether a member that has missed the rollout of the active version may still reject it.
+    pub fn is_open_to_veto(&self) -> bool {
+        let is_unaccepted = if self.serial == self.active_serial {
+            !self.review.accepted
+        } else {
+            self.unaccepted_serial == Some(self.active_serial)
+        };
+        self.active_serial > 0 && self.has_previous && is_unaccepted
+    }
+
+    /// Returns the operation with which a member reports the differences of a version that it has given up.
+    /// Only the latest version can pause, so an earlier one is rolled back.
+    pub fn veto(&self, serial: u64, node: u64, differences: Vec<Difference>, approved: String) -> PluginOp {
+        if serial == self.serial || serial != self.active_serial || !self.is_open_to_veto() {
+            return PluginOp::Pause { serial, node, differences, approved };
+        }
+        let example = differences.first().map(|first| format!(" ({first})")).unwrap_or_default();
+        PluginOp::RollBack {
+            serial,
+            by: Some(node),
+            reason: format!("{}{example}", RollbackReason::Mismatch),
+        }
+    }
+
     /// Returns the candidate if it has this serial.
     fn candidate_mut(&mut self, serial: u64) -> Option<&mut CandidateVersion> {
         self.candidate.as_mut().filter(|candidate| candidate.serial == serial)

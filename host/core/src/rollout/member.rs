@@ -35,6 +35,8 @@ pub struct MemberVersions {
     pub unavailable: BTreeSet<PluginDigests>,
     /// The trusted file in its plugin directory.
     pub file: Option<PluginDigests>,
+    /// The stored versions that a plugin directory has had. Empty until all members can share them.
+    pub shareable: BTreeSet<VersionId>,
     /// The file for which it last had nothing more to do.
     pub handled_file: Option<PluginDigests>,
     /// The version that it is preparing, comparing or supervising.
@@ -49,14 +51,16 @@ pub struct MemberVersions {
     pub compares_with_bundled: bool,
     /// Whether the plugin is the lookup in use.
     pub is_lookup: bool,
-    /// The files that it takes from other members.
+    /// Whether it is that lookup, and the last call of the running version has failed.
+    pub is_lookup_failing: bool,
+    /// The files that it takes from other members, wherever they came from.
     pub fetches: FetchPolicy,
+    /// Whether it would load an unsigned file from its own plugin directory, and so takes shared versions.
+    pub takes_shared: bool,
     /// Whether the row has been current at some time since the start. Before, it may be older than `running`.
     pub is_current: bool,
     /// The time since it last had a leader, if it has none.
     pub leaderless_for: Option<Millis>,
-    /// Whether a copy of the candidate's files to all members would have arrived by now.
-    pub has_awaited_files: bool,
     /// The live voters, if it is the leader.
     pub voters: BTreeSet<u64>,
 }
@@ -125,6 +129,8 @@ pub enum RowProposal {
     Rollout(PluginOp),
     /// A change of the versions that the row names.
     Version(VersionOp),
+    /// Lets a version from a plugin directory travel.
+    Share(VersionId),
 }
 
 /// The reason why a member and the row disagree, which only an operator can remove.
@@ -168,14 +174,15 @@ impl MemberVersions {
             return Some(RowProposal::Rollout(refusal.1.clone()));
         }
         let own = self.own_version(row).map(RowProposal::Version).or_else(|| self.file_change(row));
-        own.or_else(|| self.vote(row).map(RowProposal::Rollout))
+        own.or_else(|| self.unshared(row).map(RowProposal::Share))
+            .or_else(|| self.vote(row).map(RowProposal::Rollout))
     }
 
     /// Returns the files to get from the other members.
     pub fn files_to_fetch<'a>(&'a self, row: &'a DesiredPlugin) -> impl Iterator<Item = &'a PluginDigests> {
         row.in_use().filter(|files| {
             let is_needed = files.signature.is_some() || !self.has_files(&files.id());
-            self.is_current && is_needed && self.may_fetch(files) && !self.stored.contains(files)
+            self.is_current && is_needed && self.may_fetch(row, files) && !self.stored.contains(files)
         })
     }
 
@@ -187,14 +194,14 @@ impl MemberVersions {
         }
         let is_other = |files: &&PluginDigests| self.is_current && self.running != Some(files.id());
         if let Some(active) = row.active.as_ref().filter(is_other) {
-            if self.lacks(active) {
+            if self.lacks(row, active) {
                 return Some(Obstacle::LacksActive(active.id()));
             }
             if self.failed.contains(&active.id()) {
                 return Some(Obstacle::CannotRunActive(active.id()));
             }
         }
-        if let Some(candidate) = row.candidate_files().filter(is_other).filter(|files| self.lacks(files)) {
+        if let Some(candidate) = row.candidate_files().filter(is_other).filter(|one| self.lacks(row, one)) {
             return Some(Obstacle::LacksCandidate(candidate.id()));
         }
         (row.is_adopted && row.active.is_none()).then_some(Obstacle::Disagreement)
@@ -203,8 +210,10 @@ impl MemberVersions {
     /// Runs the file of the lookup if the recorded version may be what prevents a quorum.
     fn repair_lookup(&self, row: &DesiredPlugin) -> Option<MemberStep> {
         let file = self.file.as_ref().filter(|_| self.leaderless_for >= Some(PROVISIONAL_LOOKUP_DELAY))?.id();
-        // A file that was left behind is no repair. The previous version may be one.
-        let is_leftover = self.file == self.handled_file && !row.names(&file);
+        // A file that was left behind is no repair. The previous version may be one, if the active one fails.
+        let is_replaced = row.knows(&file) && row.in_use().all(|used| !used.is(&file));
+        let is_leftover =
+            (self.file == self.handled_file && !row.names(&file)) || (is_replaced && !self.is_lookup_failing);
         let is_tried =
             self.trial.as_ref().is_some_and(|trial| trial.role == TrialRole::File && trial.version == file);
         let is_new = self.running.as_ref() != Some(&file) && !is_tried && !self.failed.contains(&file);
@@ -258,7 +267,7 @@ impl MemberVersions {
 
     /// Returns the active version, if this member does not run it yet and can expect to.
     fn awaited_active(&self, row: &DesiredPlugin) -> Option<VersionId> {
-        let active = row.active.as_ref().filter(|active| !self.lacks(active))?.id();
+        let active = row.active.as_ref().filter(|active| !self.lacks(row, active))?.id();
         let is_refused = self.open_refusal(row).is_some_and(|(serial, _)| serial == row.active_serial);
         // The row must first learn whether the members agree.
         let keeps_own = self.inherited.is_some() && row.is_adopted;
@@ -292,6 +301,11 @@ impl MemberVersions {
             self.running.as_ref().filter(|running| row.active.is_none() && !row.excludes(running))?;
         let version = self.stored.iter().rfind(|files| files.is(running))?.clone();
         Some(VersionOp::Adopt { version, replaces: self.is_bundled })
+    }
+
+    /// Returns a version that the row names, and that the others may take once they know where it is from.
+    fn unshared(&self, row: &DesiredPlugin) -> Option<VersionId> {
+        self.shareable.iter().find(|version| row.names(version) && !row.is_shared(version)).cloned()
     }
 
     /// Returns what a change of the file asks for.
@@ -365,7 +379,7 @@ impl MemberVersions {
             return self.awaited_active(row).is_none().then_some(true);
         }
         let is_needed = self.can_compare(row) && !candidate.ready.values().any(|exercised| *exercised);
-        (self.has_awaited_files && self.lacks(&candidate.version) && !is_needed).then_some(false)
+        (self.lacks(row, &candidate.version) && !is_needed).then_some(false)
     }
 
     /// Returns the refusal and the serial of its version, while it would still change the row.
@@ -384,12 +398,15 @@ impl MemberVersions {
         self.stored.iter().any(|files| files.is(version))
     }
 
-    fn may_fetch(&self, files: &PluginDigests) -> bool {
-        self.fetches == FetchPolicy::All || (self.fetches == FetchPolicy::Signed && files.signature.is_some())
+    /// Returns whether its trust policy may accept these files from another member.
+    pub fn may_fetch(&self, row: &DesiredPlugin, files: &PluginDigests) -> bool {
+        self.fetches == FetchPolicy::All
+            || (self.fetches == FetchPolicy::Signed && files.signature.is_some())
+            || (self.takes_shared && row.is_shared(&files.id()))
     }
 
     /// Returns whether this member has no files of a version, and cannot expect any from the others.
-    fn lacks(&self, files: &PluginDigests) -> bool {
-        !self.has_files(&files.id()) && (!self.may_fetch(files) || self.unavailable.contains(files))
+    fn lacks(&self, row: &DesiredPlugin, files: &PluginDigests) -> bool {
+        !self.has_files(&files.id()) && (!self.may_fetch(row, files) || self.unavailable.contains(files))
     }
 }

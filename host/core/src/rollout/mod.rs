@@ -36,7 +36,9 @@ pub use reason::RollbackReason;
 pub use stats::{Certainty, RolloutStats};
 pub use verdict::published_facts;
 pub use version::{KnownVersion, PluginDigests, VersionId};
-pub use version_op::{LocalDecisions, MAX_KNOWN_VERSIONS, PausedVersion, VersionOp, apply_version_op};
+pub use version_op::{
+    LocalDecisions, MAX_KNOWN_VERSIONS, PausedVersion, VersionOp, apply_version_op, share_version,
+};
 
 use crate::time::Millis;
 
@@ -321,7 +323,10 @@ impl Rollout {
             Shadow if is_complete || (self.is_idle && is_accepted) => Ready,
             _ => return None,
         };
+        // The comparisons go on during a pause, so its time counts for shadow.
+        let paused_at = (self.stage == Paused && next == Shadow).then_some(self.entered_at);
         self.enter(now, next);
+        self.entered_at = paused_at.unwrap_or(now);
         Some(RolloutStep::Enter(next))
     }
 

@@ -52,4 +52,7 @@ pub struct KnownVersion {
     /// Whether it was rolled back while active, or removed, and has not been activated since.
     #[serde(rename = "withdrawn", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_withdrawn: bool,
+    /// Whether a member's plugin directory has had it, so that it travels without a signature.
+    #[serde(rename = "shared", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shared: bool,
 }

@@ -96,6 +96,16 @@ pub fn apply_version_op(row: Option<&DesiredPlugin>, op: &VersionOp) -> Option<D
     (row != Some(&new)).then_some(new)
 }
 
+/// Returns the row after noting that a plugin directory has had `version`, or `None` if it is unchanged.
+pub fn share_version(row: Option<&DesiredPlugin>, version: &VersionId) -> Option<DesiredPlugin> {
+    let mut new = row?.clone();
+    new.remember_named();
+    for known in new.known.iter_mut().filter(|known| known.version.is(version)) {
+        known.is_shared = true;
+    }
+    (row != Some(&new)).then_some(new)
+}
+
 impl DesiredPlugin {
     /// Returns the active version.
     pub fn active_id(&self) -> Option<VersionId> {
@@ -127,6 +137,11 @@ impl DesiredPlugin {
     /// Returns whether the row names or remembers `version`.
     pub fn knows(&self, version: &VersionId) -> bool {
         self.versions().any(|known| known.is(version))
+    }
+
+    /// Returns whether a member's plugin directory has had `version`.
+    pub fn is_shared(&self, version: &VersionId) -> bool {
+        self.known.iter().any(|known| known.is_shared && known.version.is(version))
     }
 
     /// Returns whether `version` was taken out of service, so that no member may go on running it.
@@ -169,6 +184,9 @@ impl DesiredPlugin {
             candidate.version.is(&id) && (is_approved || !self.review.is_empty())
         });
         if !is_repeated {
+            if self.is_open_to_veto() {
+                self.unaccepted_serial = Some(self.active_serial);
+            }
             // It is forgotten last.
             self.known.sort_by_key(|known| known.version.is(&id));
             self.apply(&PluginOp::Install {
@@ -255,7 +273,8 @@ impl DesiredPlugin {
             return;
         }
         let is_withdrawn = self.has_withdrawn(&version.id());
-        self.known.push(KnownVersion { version: version.clone(), is_withdrawn });
+        let is_shared = self.is_shared(&version.id());
+        self.known.push(KnownVersion { version: version.clone(), is_withdrawn, is_shared });
         let named: Vec<_> = self.versions().skip(self.known.len()).collect();
         let oldest = self.known.iter().position(|known| !named.contains(&&known.version));
         if let Some(oldest) = oldest.filter(|_| self.known.len() > MAX_KNOWN_VERSIONS) {

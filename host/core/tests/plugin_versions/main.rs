@@ -36,7 +36,8 @@ fn after_accidents(seed: u64, is_lookup: bool) -> Cluster {
     cluster
 }
 
-/// `Cluster::run` asserts at every step that no withdrawn, paused or foreign unsigned version runs.
+/// `Cluster::run` asserts at every step that no withdrawn or paused version runs, and an unsigned one only as
+/// the policy of its member allows.
 #[test]
 fn members_settle_on_the_active_version_or_name_their_obstacle() {
     for_seeds(|seed| {
@@ -46,6 +47,82 @@ fn members_settle_on_the_active_version_or_name_their_obstacle() {
             assert!(state.running == row.active_id() || state.obstacle(row).is_some(), "{state:#?} {row:#?}");
         }
     });
+}
+
+#[test]
+fn members_with_a_directory_run_the_active_version_if_any_member_has_it_from_one() {
+    for_seeds(|seed| {
+        let cluster = after_accidents(seed, false);
+        let row = cluster.row();
+        let states = || cluster.members.iter().map(|member| &member.state);
+        let Some(active) = &row.active else { return };
+        if states().any(|state| state.shareable.contains(&active.id()) && state.stored.contains(active)) {
+            for state in states().filter(|state| state.takes_shared && !state.failed.contains(&active.id())) {
+                assert_eq!(state.running, row.active_id(), "{state:#?} {row:#?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_file_at_one_member_reaches_all_and_a_new_disk_gets_the_version_after_a_rollback() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.copy(1, files(0, 0));
+    cluster.settle();
+    assert_eq!(cluster.running(), [Some(0); 3]);
+    cluster.copy(1, files(model::DIFFERING, 0));
+    cluster.settle();
+    assert!(cluster.running() == [Some(0); 3] && cluster.row().review.is_paused());
+    cluster.commit(&RowProposal::Rollout(model::roll_back(cluster.row().serial)));
+    for member in 0..3 {
+        cluster.restart(member, true);
+        cluster.settle();
+        assert_eq!(cluster.running(), [Some(0); 3]);
+    }
+}
+
+#[test]
+fn an_unsigned_upload_does_not_reach_a_member_that_refuses_uploads() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.members[0].state.fetches = FetchPolicy::All;
+    cluster.members[0].state.stored.push(files(0, 0));
+    let install = VersionOp::Install { version: files(0, 0), approved: None, replaces: false };
+    cluster.commit(&RowProposal::Version(install));
+    cluster.settle();
+    assert_eq!(cluster.running(), [Some(0), None, None]);
+}
+
+#[test]
+fn a_late_member_vetoes_an_unaccepted_version_whatever_was_installed_since() {
+    for (is_accepted, expected) in [(false, 0), (true, model::DIFFERING)] {
+        let mut cluster = Cluster::with_directories(false);
+        cluster.copy_to_all(0);
+        cluster.members[0].is_connected = false;
+        cluster.copy(1, files(model::DIFFERING, 0));
+        cluster.settle();
+        if is_accepted {
+            cluster.commit(&RowProposal::Rollout(PluginOp::Accept { serial: cluster.row().serial }));
+        }
+        cluster.copy(1, files(model::INVALID, 0));
+        cluster.settle();
+        assert_eq!(cluster.running(), [Some(0), Some(model::DIFFERING), Some(model::DIFFERING)]);
+        cluster.heal();
+        assert_eq!(cluster.running(), [Some(expected); 3]);
+    }
+}
+
+#[test]
+fn an_outage_brings_a_replaced_lookup_back_only_if_the_active_one_fails() {
+    let mut cluster = Cluster::with_directories(true);
+    cluster.copy_to_all(0);
+    cluster.copy(0, files(1, 0));
+    cluster.settle();
+    cluster.members.iter_mut().for_each(|member| member.is_connected = false);
+    cluster.settle();
+    assert_eq!(cluster.running(), [Some(1); 3]);
+    cluster.fix = Some(files(0, 0));
+    cluster.settle();
+    assert_eq!(cluster.running(), [Some(1), Some(0), Some(0)]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use muster_core::Millis;
 use muster_core::rollout::{
     DesiredPlugin, Difference, FetchPolicy, LocalDecisions, MemberStep, MemberVersions, PluginDigests,
-    PluginOp, RowProposal, Trial, TrialRole, VersionId, VersionOp, apply_op, apply_version_op,
+    PluginOp, RowProposal, Trial, TrialRole, VersionId, VersionOp, apply_op, apply_version_op, share_version,
 };
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ const VERSIONS: usize = 8;
 /// The version whose results differ, which only the first member can see.
 pub(crate) const DIFFERING: u64 = 6;
 /// The version that no member can compile.
-const INVALID: u64 = 7;
+pub(crate) const INVALID: u64 = 7;
 const ROUND_TIME: Millis = Millis::from_secs(4);
 
 /// Returns the files of a version. The signature 0 is none.
@@ -43,6 +43,8 @@ pub(crate) struct Member {
     in_flight: Option<RowProposal>,
     /// The versions that its directory has ever had.
     copied: BTreeSet<VersionId>,
+    /// A file of which only a part has arrived.
+    arriving: Option<PluginDigests>,
 }
 
 pub(crate) struct Cluster {
@@ -71,12 +73,21 @@ impl Cluster {
         }
     }
 
+    /// Returns three members with the default policy: plugin directories, and no uploads.
+    pub(crate) fn with_directories(is_lookup: bool) -> Self {
+        let mut cluster = Self::new(3, FetchPolicy::Nothing, is_lookup);
+        cluster.members.iter_mut().for_each(|member| member.state.takes_shared = true);
+        cluster
+    }
+
     /// Returns one to five members, which in a third of the seeds start with the data of 0.7.0.
     pub(crate) fn generate(seed: u64, is_lookup: bool) -> Self {
         let fetches = [FetchPolicy::Nothing, FetchPolicy::Signed, FetchPolicy::All][(seed / 5 % 3) as usize];
         let mut cluster = Self { random: seed, ..Self::new(1 + (seed % 5) as usize, fetches, is_lookup) };
         let is_new = cluster.random(3) > 0;
         for member in 0..cluster.members.len() {
+            cluster.members[member].state.takes_shared =
+                fetches != FetchPolicy::Signed && cluster.random(4) > 0;
             if is_new {
                 cluster.copy(member, files(0, 0));
                 cluster.restart(member, true);
@@ -133,11 +144,25 @@ impl Cluster {
     }
 
     pub(crate) fn copy(&mut self, index: usize, file: PluginDigests) {
-        let Member { state, copied, .. } = &mut self.members[index];
+        let Member { state, copied, arriving, .. } = &mut self.members[index];
+        *arriving = None;
         copied.insert(file.id());
+        state.shareable.insert(file.id());
         state.stored.retain(|stored| *stored != file);
         state.stored.push(file.clone());
         state.file = Some(file);
+    }
+
+    /// Finishes the copy that is under way, or begins one. Meanwhile, the directory has the old version if the
+    /// manifest comes first or the component is renamed into place, and otherwise nothing that can be read.
+    fn copy_part(&mut self, index: usize, file: PluginDigests) {
+        if let Some(file) = self.members[index].arriving.take() {
+            return self.copy(index, file);
+        }
+        let keeps_old = self.random(2) == 0;
+        let member = &mut self.members[index];
+        member.state.file.take_if(|_| !keeps_old);
+        member.arriving = Some(file);
     }
 
     pub(crate) fn copy_to_all(&mut self, number: u64) {
@@ -150,17 +175,20 @@ impl Cluster {
         let lost = self.random(3);
         let member = &mut self.members[index];
         let old = std::mem::take(&mut member.state);
-        let MemberVersions { node, fetches, is_lookup, file, .. } = old;
-        member.state = MemberVersions { node, fetches, is_lookup, file: file.clone(), ..Default::default() };
+        let MemberVersions { node, fetches, takes_shared, is_lookup, file, .. } = old;
+        member.state = MemberVersions { node, fetches, takes_shared, is_lookup, ..Default::default() };
         member.applied = if has_new_disk { 0 } else { member.applied.saturating_sub(lost) };
         let state = &mut member.state;
+        state.file.clone_from(&file);
         state.stored.extend(file.clone());
+        state.shareable.extend(file.as_ref().map(PluginDigests::id));
         if !has_new_disk {
             state.running = old.running;
             state.is_provisional = old.is_provisional;
             state.previous = old.previous;
             state.inherited = old.inherited;
             state.stored = old.stored;
+            state.shareable = old.shareable;
             state.handled_file = old.handled_file;
         }
         let is_open = state.running.is_none() || (is_lookup && state.is_provisional);
@@ -177,13 +205,16 @@ impl Cluster {
         let version = files(self.random(VERSIONS) as u64, self.random(3) as u64);
         let DesiredPlugin { serial, active_serial, .. } = *self.row();
         let has_quorum = self.quorum().contains(&(member as u64));
-        match self.random(24) {
+        match self.random(28) {
             0..=2 => self.copy(member, version),
             3 | 4 => (0..self.members.len()).for_each(|member| self.copy(member, version.clone())),
             5 | 6 => self.restart(member, false),
             7 => self.restart(member, true),
             8 => self.members[member].is_connected = false,
             9..=13 => self.members[member].is_connected = true,
+            // A member needs the file of its lookup to start.
+            24..=26 if !self.members[member].state.is_lookup => self.copy_part(member, version),
+            27 if !self.members[member].state.is_lookup => self.members[member].state.file = None,
             _ if !has_quorum => {}
             14 => self.commit(&RowProposal::Rollout(PluginOp::Accept { serial })),
             15 => self.commit(&RowProposal::Rollout(roll_back(serial))),
@@ -205,6 +236,7 @@ impl Cluster {
         let new = match proposal {
             RowProposal::Rollout(op) => apply_op(Some(&row), op),
             RowProposal::Version(op) => apply_version_op(Some(&row), op),
+            RowProposal::Share(version) => share_version(Some(&row), version),
         };
         let Some(new) = new else { return };
         let candidate = new.candidate_files().map(PluginDigests::id);
@@ -260,12 +292,13 @@ impl Cluster {
                 self.members[index].state.inherited = None;
             }
         }
+        let is_lookup_failing = !self.finds_members(self.members[index].state.running.as_ref());
         let member = &mut self.members[index];
         member.applied = if has_leader { self.log.len() - 1 } else { member.applied };
         let row = self.log[member.applied].clone();
         let state = &mut member.state;
         state.is_current |= has_leader;
-        state.has_awaited_files = true;
+        state.is_lookup_failing = is_lookup_failing;
         state.leaderless_for = (!has_leader).then(|| state.leaderless_for.unwrap_or_default() + ROUND_TIME);
         state.voters = if quorum.first() == Some(&state.node) { quorum.clone() } else { BTreeSet::new() };
 
@@ -309,6 +342,7 @@ impl Cluster {
             let is_available = quorum.contains(&(index as u64)) && quorum.iter().any(has_files);
             let state = &mut self.members[index].state;
             if is_available {
+                state.shareable.extend(Some(files.id()).filter(|_| !may_upload(state, &files)));
                 state.stored.push(files);
             } else {
                 state.unavailable.insert(files);
@@ -325,23 +359,16 @@ impl Cluster {
             return;
         }
         let is_refused = number(&trial.version) == INVALID || (state.is_provisional && !finds_members);
-        let differs = index == 0
-            && number(&trial.version) == DIFFERING
-            && state.running.is_some()
-            && !row.review.accepted;
+        let is_accepted = row.review.accepted && !trial.is_activated;
+        let differs =
+            index == 0 && number(&trial.version) == DIFFERING && state.running.is_some() && !is_accepted;
         match trial.role {
             TrialRole::Candidate(serial) if is_refused => state.refusal = Some(roll_back(serial)),
             _ if is_refused => _ = state.failed.insert(trial.version),
             TrialRole::Candidate(serial) | TrialRole::CatchUp(serial)
-                if differs
-                    && trial.is_activated
-                    && serial > 0
-                    && serial == row.serial
-                    && row.has_previous =>
+                if differs && trial.is_activated && serial == row.active_serial && row.is_open_to_veto() =>
             {
-                let differences = differences();
-                let approved = String::new();
-                state.refusal = Some(PluginOp::Pause { serial, node: state.node, differences, approved });
+                state.refusal = Some(row.veto(serial, state.node, differences(), String::new()));
             }
             _ if trial.is_activated => {
                 if !state.is_provisional {
@@ -365,7 +392,10 @@ impl Cluster {
         let is_signed = state.stored.iter().any(|files| files.is(running) && files.signature.is_some());
         let may_travel =
             state.fetches == FetchPolicy::All || (state.fetches == FetchPolicy::Signed && is_signed);
-        assert!(may_travel || copied.contains(running), "foreign unsigned code runs: {state:#?}");
+        let is_from_a_directory = self.members.iter().any(|member| member.copied.contains(running));
+        let is_allowed =
+            may_travel || copied.contains(running) || (state.takes_shared && is_from_a_directory);
+        assert!(is_allowed, "unsigned code runs against the policy: {state:#?}");
         let is_forbidden = row.has_withdrawn(running) || (state.is_provisional && row.excludes(running));
         assert!(state.is_lookup || !is_forbidden, "{state:#?} {row:#?}");
     }
@@ -373,6 +403,9 @@ impl Cluster {
 
 /// Returns whether a member's trust policy accepts `version` over the API.
 fn may_install(state: &MemberVersions, version: &PluginDigests) -> bool {
-    let is_trusted = state.fetches == FetchPolicy::Signed && version.signature.is_some();
-    is_trusted || state.fetches == FetchPolicy::All || state.file.as_ref() == Some(version)
+    may_upload(state, version) || state.file.as_ref() == Some(version)
+}
+
+fn may_upload(state: &MemberVersions, version: &PluginDigests) -> bool {
+    state.fetches == FetchPolicy::All || (state.fetches == FetchPolicy::Signed && version.signature.is_some())
 }

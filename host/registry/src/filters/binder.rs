@@ -8,6 +8,7 @@ use muster_base::tasks::TaskResult;
 use muster_core::ServiceKey;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{FilterBinding, MAX_BINDINGS};
+use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
 use muster_rollout::plugins::PluginIdentity;
 use muster_settings::plugin_secrets::SecretStore;
@@ -62,6 +63,8 @@ pub struct FilterBinder {
     pub secrets: SecretStore,
     /// The cluster's desired plugin state.
     pub desired: DesiredPlugins,
+    /// Knows the filters that are on their way to this node.
+    pub rollouts: RolloutHandle,
     /// Used to notify subscribers.
     pub naming: NamingHandle,
     /// Serialises updates, so that the newest rows are applied last.
@@ -157,6 +160,7 @@ impl FilterBinder {
         bound: &FilterBinding,
     ) -> Result<(), BindError> {
         let requested = to_filter_settings(plugin, bound.clone())?;
+        self.rollouts.await_plugin(&self.plugins, PluginKind::PushFilter, plugin).await;
         let descriptor = self.plugins.push_filter(plugin).map(|filter| filter.descriptor());
         let mut secrets = descriptor.iter().flat_map(|descriptor| descriptor.secrets());
         if let Some(key) = secrets.find(|key| bound.settings.contains_key(*key)) {

@@ -34,6 +34,7 @@ use muster_cluster::{MemberClient, MemberRoster, RequestHandlers};
 use muster_core::access::ResourceKind;
 use muster_protocols::grpc::GrpcServer;
 use muster_protocols::http::HttpRouteTable;
+use muster_rollout::RolloutHandle;
 use muster_rollout::grants::PluginGrants;
 use muster_wasm::PluginHost;
 use std::sync::Arc;
@@ -63,6 +64,8 @@ pub struct NamingApi {
     pub grpc_naming: Arc<GrpcNaming>,
     /// Validates checker settings.
     pub plugins: PluginHost,
+    /// Knows the checks that are on their way to this node.
+    pub rollouts: RolloutHandle,
     /// Grants of plugins.
     pub grants: PluginGrants,
     /// The member list.

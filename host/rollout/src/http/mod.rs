@@ -1,5 +1,6 @@
 //! The routes for plugin versions and grants. Those for filters and labels belong to the registry.
 
+mod export;
 mod grants;
 mod versions;
 
@@ -25,5 +26,6 @@ pub struct PluginApi {
 /// Registers the routes.
 pub fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     versions::routes(table);
+    export::routes(table);
     grants::routes(table);
 }

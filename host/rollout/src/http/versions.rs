@@ -187,7 +187,10 @@ async fn execute(
 }
 
 /// Resolves a name and an optional kind to one of the `known` plugins.
-fn plugin_id(plugin: &PluginParams, known: &[PluginVersions]) -> Result<(PluginKind, String), ApiError> {
+pub(super) fn plugin_id(
+    plugin: &PluginParams,
+    known: &[PluginVersions],
+) -> Result<(PluginKind, String), ApiError> {
     let PluginParams { name, kind } = plugin.clone();
     let kind = kind.as_deref().map(|kind_name| {
         let unknown = || {

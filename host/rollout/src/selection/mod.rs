@@ -3,7 +3,8 @@
 //! Startup, the lookup switch, `muster check-config` and `muster plugin list` all use [`PluginSelection`], so
 //! they agree.
 //!
-//! - The recorded version stays active. Another version in `plugins.directory` goes through a rollout.
+//! - The recorded version stays active, even without its file. Another version in `plugins.directory` goes
+//!   through a rollout.
 //! - Without one, a file runs provisionally if it is new to the node, or if the settings name its plugin.
 //! - An unusable or untrusted file is skipped. That is an error only if the settings name its plugin.
 
@@ -79,11 +80,11 @@ impl PluginSelection {
         };
         let files = selection.read_directory(settings)?;
         selection.files = selection.admit_files(files, &trust);
-        selection.forget_removed(settings);
+        selection.forget_reserved(settings);
 
         let bundled = plugins::bundled()?;
         let mut active: BTreeMap<_, _> = bundled.into_iter().map(|item| (item.identity(), item)).collect();
-        active.extend(selection.recorded_versions(&trust)?);
+        active.extend(selection.recorded_versions(&trust, settings.plugins.directory.is_some())?);
         for (identity, package) in &selection.files {
             let has_version = active.contains_key(identity);
             let is_known = selection.store.get(identity).is_some();
@@ -239,14 +240,10 @@ impl PluginSelection {
         admitted
     }
 
-    /// Forgets the versions that came from a file that is gone. An unidentified file may be a partially
-    /// copied update of any plugin, so nothing is forgotten while one exists.
-    fn forget_removed(&mut self, settings: &Settings) {
+    /// Forgets the versions from a plugin directory whose name has since become that of a bundled plugin.
+    fn forget_reserved(&mut self, settings: &Settings) {
         self.store.retain(|identity, entry| {
-            let may_contain =
-                |file: &SkippedFile| file.plugin.as_ref().is_none_or(|plugin| plugin == identity);
-            let has_file = self.files.contains_key(identity) || self.skipped.iter().any(may_contain);
-            if has_file && !plugins::is_reserved(identity, settings) {
+            if !plugins::is_reserved(identity, settings) {
                 return true;
             }
             entry.stored.retain(|files| files.origin == VersionOrigin::Installed);
@@ -262,6 +259,7 @@ impl PluginSelection {
     fn recorded_versions(
         &mut self,
         trust: &TrustPolicy,
+        has_directory: bool,
     ) -> Result<Vec<(PluginIdentity, PluginComponent)>, PluginsError> {
         let mut versions = Vec::new();
         let entries: Vec<_> =
@@ -273,10 +271,12 @@ impl PluginSelection {
             let mut found = file.map(|file| file.component.clone());
             let mut failure = None;
             for files in &mut entry.stored {
+                // A node without a plugin directory has not agreed to run what one contains.
+                let origin = if has_directory { files.origin } else { VersionOrigin::Installed };
                 let package =
                     self.store.package(&files.digests).map_err(PluginsError::from).and_then(|package| {
                         let path = package.component.origin.clone();
-                        let admitted = trust.admit(&package.files, files.origin.into());
+                        let admitted = trust.admit(&package.files, origin.into());
                         admitted.map(|_| package).map_err(|source| PluginsError::Trust { path, source })
                     });
                 files.is_trusted = package.is_ok();
@@ -313,7 +313,7 @@ impl PluginSelection {
 }
 
 /// Returns the plugins required for startup, each with the setting that names it.
-fn named_plugins(settings: &Settings) -> impl Iterator<Item = (&'static str, PluginIdentity)> {
+pub(crate) fn named_plugins(settings: &Settings) -> impl Iterator<Item = (&'static str, PluginIdentity)> {
     let named = |setting, kind, name: &String| (setting, (kind, name.clone()));
     let filters =
         settings.filters.iter().map(move |one| named("filter.plugin", PluginKind::PushFilter, &one.plugin));

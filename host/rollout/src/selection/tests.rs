@@ -5,6 +5,7 @@ use std::fs;
 use tempfile::TempDir;
 
 const MANIFEST: &str = "[plugin]\nname = \"own\"\nkind = \"member-lookup\"\n";
+const EMPTY_COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 
 fn test_identity() -> PluginIdentity {
     (PluginKind::MemberLookup, "own".into())
@@ -149,8 +150,8 @@ fn a_file_that_was_signed_later_replaces_the_stored_one() {
 }
 
 #[test]
-fn the_active_version_stays_until_its_file_is_gone() {
-    let node = TestNode::new();
+fn the_active_version_outlasts_its_file_but_not_the_directory() {
+    let mut node = TestNode::new();
     node.put("a", "one", MANIFEST);
     assert_eq!(node.start(), runs("one"));
     node.remove("a.toml");
@@ -160,6 +161,9 @@ fn the_active_version_stays_until_its_file_is_gone() {
     node.put("a", "three", "[plugin");
     assert_eq!(node.start(), runs("one"), "a half-copied update");
     node.remove("a.wasm");
+    assert_eq!(node.start(), runs("one"), "its file is gone");
+    node.settings.plugins.directory = None;
+    assert!(node.warnings()[0].contains("it is not signed"));
     assert_eq!(node.start(), Ok(None));
 }
 
@@ -195,7 +199,7 @@ fn unusable_files_are_skipped_with_a_hint() {
     let node = TestNode::new();
     node.put("own", "one", MANIFEST);
     assert_eq!(node.start(), runs("one"));
-    fs::write(node.file("a.wasm"), "").unwrap();
+    fs::write(node.file("a.wasm"), EMPTY_COMPONENT).unwrap();
     node.put("b", "", "[plugin]");
     node.put("c", "", &MANIFEST.replace("own", "file"));
     node.put("d", "other", MANIFEST);
@@ -258,7 +262,7 @@ fn refused_file_is_reevaluated_when_the_settings_name_its_plugin() {
 fn a_named_plugin_without_a_manifest_is_an_error_that_names_the_file() {
     let mut node = TestNode::new();
     node.settings.lookup.kind = "own".into();
-    fs::write(node.file("own.wasm"), "one").unwrap();
+    fs::write(node.file("own.wasm"), EMPTY_COMPONENT).unwrap();
     assert!(node.start().unwrap_err().ends_with("F/own.wasm has no manifest; write F/own.toml"));
 }
 

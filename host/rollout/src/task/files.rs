@@ -3,7 +3,7 @@
 use super::RolloutTask;
 use crate::RolloutError;
 use crate::file_transfer::fetch;
-use crate::package::{PluginPackage, VersionOrigin, check_trust};
+use crate::package::{PluginPackage, VersionOrigin, check_component, check_trust};
 use crate::plugins::{PluginFileError, PluginIdentity};
 use muster_cluster::MemberLinks;
 use muster_core::rollout::PluginDigests;
@@ -62,6 +62,23 @@ impl RolloutTask {
         self.store_package(package, origin).await
     }
 
+    /// Checks and stores the files from another member. A shared version counts as a file of the directory.
+    pub(super) async fn store_fetched(
+        &mut self,
+        identity: &PluginIdentity,
+        package: &PluginPackage,
+    ) -> Result<(), RolloutError> {
+        let row = self.context.desired.get(identity).unwrap_or_default();
+        let origin = if self.has_directory && row.is_shared(&package.digests().id()) {
+            VersionOrigin::of_file(package, &self.trust, true)
+        } else {
+            VersionOrigin::Installed
+        };
+        check_trust(package, &self.trust, origin)
+            .map_err(|source| RolloutError::NotTrusted { name: identity.1.clone(), source })?;
+        self.store_package(package, origin).await.map(drop)
+    }
+
     /// Checks a package before anything of it is stored, because its source is untrusted.
     pub(super) fn check_admissible(
         &self,
@@ -97,6 +114,11 @@ impl RolloutTask {
                 watcher.skip(&path, &error);
                 continue;
             }
+            // An incomplete file must not replace the candidate.
+            if let Err(error) = check_component(&package) {
+                watcher.skip(&path, &error);
+                continue;
+            }
             match self.store_file(&package).await {
                 Ok(digests) => self.plugin(&identity).file = Some(digests),
                 Err(error) => watcher.skip(&path, &error),
@@ -122,10 +144,7 @@ impl RolloutTask {
     pub(super) async fn finish_fetch(&mut self, FinishedFetch { identity, digests, package }: FinishedFetch) {
         let result = match package {
             None => Ok(false),
-            Some(package) => match check_trust(&package, &self.trust, VersionOrigin::Installed) {
-                Ok(()) => self.store_package(&package, VersionOrigin::Installed).await.map(|_| true),
-                Err(source) => Err(RolloutError::NotTrusted { name: identity.1.clone(), source }),
-            },
+            Some(package) => self.store_fetched(&identity, &package).await.map(|()| true),
         };
         let plugin = self.plugin(&identity);
         match &result {

@@ -120,6 +120,7 @@ impl RolloutHandle {
             lookup: settings.lookup.clone(),
             bundled: bundled.iter().map(plugins::PluginComponent::identity).collect(),
             replace_bundled: settings.plugins.replace_bundled,
+            has_directory: settings.plugins.directory.is_some(),
             watcher: settings.plugins.directory.as_deref().map(DirectoryWatcher::new),
             plugins: BTreeMap::new(),
             pending_steps: Vec::new(),
@@ -203,6 +204,7 @@ pub(crate) struct RolloutTask {
     lookup: settings::LookupSettings,
     bundled: BTreeSet<PluginIdentity>,
     replace_bundled: bool,
+    has_directory: bool,
     watcher: Option<DirectoryWatcher>,
     pub(crate) plugins: BTreeMap<PluginIdentity, PluginRollouts>,
     pending_steps: Vec<PendingStep>,
@@ -310,9 +312,12 @@ impl RolloutTask {
             RolloutView {
                 kind: identity.0,
                 name: identity.1.clone(),
+                presence: plugin.presence,
                 active: entry.and_then(|entry| entry.active.clone()),
                 previous: entry.and_then(|entry| entry.previous.clone()),
                 has_previous: entry.is_some_and(|entry| entry.has_previous),
+                was_previous_quarantined: entry
+                    .is_some_and(|entry| entry.has_previous && entry.was_previous_quarantined),
                 signatures: active_files.filter_map(|files| files.digests.signature.clone()).collect(),
                 obstacle: plugin.obstacle.clone(),
                 ignored_file: ignored_file
@@ -332,6 +337,7 @@ mod calls;
 mod commands;
 mod files;
 mod prepare;
+mod presence;
 mod probation;
 mod promote;
 mod proposals;

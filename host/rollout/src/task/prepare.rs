@@ -149,14 +149,13 @@ impl RolloutTask {
     }
 
     /// Returns the serial of the version that this node is catching up with, if its differences would still
-    /// pause it.
+    /// stop it.
     fn unreviewed(&mut self, identity: &PluginIdentity) -> Option<u64> {
         let TrialRole::CatchUp(serial @ 1..) = self.candidate(identity)?.role else { return None };
         let row = self.context.desired.get(identity)?;
         let entry = self.store.get(identity).filter(|entry| !entry.is_provisional)?;
         let follows_own = entry.active == row.previous.as_ref().map(PluginDigests::id);
-        let is_open =
-            row.serial == serial && row.active_serial == serial && row.has_previous && !row.review.accepted;
+        let is_open = row.active_serial == serial && row.is_open_to_veto();
         (follows_own && is_open && self.incumbent(identity).is_some()).then_some(serial)
     }
 

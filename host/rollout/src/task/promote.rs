@@ -5,7 +5,7 @@ use crate::candidate::LocalCandidate;
 use crate::plugins::PluginIdentity;
 use crate::trial::VersionTrial;
 use muster_core::rollout::{RolloutStage, RolloutStep, TrialRole};
-use muster_wasm::PluginVersion;
+use muster_wasm::{PluginState, PluginVersion};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -106,6 +106,7 @@ impl RolloutTask {
         let digests = candidate.digests.clone();
         let is_accepted = candidate.effective_decisions().accepts_differences();
         candidate.decisions.passed_elsewhere = false;
+        let was_quarantined = incumbent.as_ref().is_some_and(|old| old.info().state != PluginState::Ready);
         let previous = self.switch(identity, &version, incumbent.clone()).await;
         let previous = previous.filter(|_| self.has_recorded_version(identity));
         let entry = self.store.entry(identity);
@@ -116,6 +117,7 @@ impl RolloutTask {
         } else {
             entry.has_previous = previous.is_some();
             entry.previous = entry.active.take();
+            entry.was_previous_quarantined = was_quarantined;
         }
         entry.active = Some(digests);
         entry.is_provisional = is_file;

@@ -38,9 +38,10 @@ impl Proposal {
         registry: &dyn RolloutRegistry,
         date: Millis,
     ) -> FinishedProposal {
-        let is_vote = matches!(self.change, RowProposal::Rollout(PluginOp::Ready { .. }));
+        let is_decision =
+            !matches!(self.change, RowProposal::Rollout(PluginOp::Ready { .. }) | RowProposal::Share(_));
         let write = self.write(store);
-        let result = if self.reply.is_none() && !is_vote {
+        let result = if self.reply.is_none() && is_decision {
             let actor = AuditActor { name: Some(SYSTEM_ACTOR.into()), from: "".into() };
             AuditContext::new(actor, date).scope(write).await
         } else {
@@ -57,6 +58,9 @@ impl Proposal {
             let command = match change {
                 RowProposal::Rollout(op) => Command::Plugin { kind, name, op },
                 RowProposal::Version(op) => Command::PluginVersions { kind, name, op: Box::new(op) },
+                RowProposal::Share(version) => {
+                    Command::SharePlugin { kind, name, version: Box::new(version) }
+                }
             };
             store.execute::<()>(command).await
         };

@@ -2,10 +2,11 @@
 
 use super::RolloutTask;
 use crate::candidate::LocalCandidate;
+use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::report::member_name;
 use crate::status::MembersView;
-use muster_core::Millis;
+use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, TrialRole,
@@ -13,8 +14,6 @@ use muster_core::rollout::{
 use muster_raft::RaftRole;
 use std::collections::BTreeSet;
 
-/// Time for which a rollout waits for a member that lacks the files, since they may be on their way to all.
-const FILE_PATIENCE: Millis = Millis::from_secs(3);
 /// More steps than any state needs in a row.
 const MAX_STEPS: usize = 16;
 
@@ -26,6 +25,8 @@ pub(super) struct ClusterView {
     /// This node and the connected voters.
     alive: BTreeSet<u64>,
     voter_count: usize,
+    /// Whether there are other members to share files with, and all voters know how.
+    can_share: bool,
 }
 
 impl ClusterView {
@@ -63,10 +64,11 @@ impl RolloutTask {
         self.take_steps(identity, &row).await;
         self.follow_quarantine(identity, &row).await;
 
-        let member = self.member(identity, &row);
+        let member = self.member(identity);
         member.files_to_fetch(&row).for_each(|files| self.fetch(identity, files));
         self.propose(identity, member.next_proposal(&row));
-        self.update_notices(identity, &row, member.obstacle(&row)).await;
+        self.update_notices(identity, &row, &member).await;
+        self.update_presence(identity, &row);
     }
 
     fn observe_cluster(&mut self) {
@@ -77,6 +79,8 @@ impl RolloutTask {
             node: status.node_id,
             is_leader: status.role == RaftRole::Leader && status.leader.is_some(),
             voter_count: voters.clone().count(),
+            can_share: self.context.links.is_some()
+                && self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok(),
             alive: voters.filter(|id| *id == status.node_id || connected.contains(id)).collect(),
         };
         let since = self.leaderless_since.unwrap_or_else(|| self.context.clock.now());
@@ -88,8 +92,8 @@ impl RolloutTask {
         let now = self.context.clock.now();
         let is_provisional = self.is_provisional_lookup(identity);
         let plugin = self.plugin(identity);
-        if plugin.installation.0 != row.serial {
-            plugin.installation = (row.serial, now);
+        if plugin.installation != row.serial {
+            plugin.installation = row.serial;
             plugin.failed.clear();
             plugin.unavailable.clear();
             plugin.requested.clear();
@@ -107,7 +111,7 @@ impl RolloutTask {
         self.store.get(identity).is_some_and(|entry| entry.is_provisional) && self.is_lookup(identity)
     }
 
-    fn member(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) -> MemberVersions {
+    pub(super) fn member(&mut self, identity: &PluginIdentity) -> MemberVersions {
         let now = self.context.clock.now();
         let entry = self.store.get(identity).cloned().unwrap_or_default();
         let is_bundled = self.bundled.contains(identity);
@@ -118,8 +122,11 @@ impl RolloutTask {
         };
         let is_lookup = self.is_lookup(identity);
         let plugin = self.plugins.entry(identity.clone()).or_default();
+        let from_directory = entry.trusted().filter(|files| files.origin == VersionOrigin::Directory);
+        let from_directory = from_directory.map(|files| &files.digests).chain(&plugin.file);
         MemberVersions {
             node: self.cluster.node,
+            shareable: from_directory.filter(|_| self.cluster.can_share).map(PluginDigests::id).collect(),
             stored: entry.trusted().map(|files| files.digests.clone()).collect(),
             running: entry.active,
             is_provisional: entry.is_provisional,
@@ -134,18 +141,20 @@ impl RolloutTask {
             is_bundled,
             compares_with_bundled: is_bundled && !plugins::is_overridable(identity),
             is_lookup,
+            is_lookup_failing: is_lookup && self.context.registry.is_lookup_failing(),
             fetches,
+            takes_shared: self.context.links.is_some()
+                && self.has_directory
+                && self.trust.accepts_unsigned_files(),
             is_current: self.is_current,
             leaderless_for: self.leaderless_since.map(|since| now.since(since)),
-            has_awaited_files: plugin.installation.0 == row.serial
-                && now.since(plugin.installation.1) >= FILE_PATIENCE,
             voters: if self.cluster.is_leader { self.cluster.alive.clone() } else { BTreeSet::new() },
         }
     }
 
     async fn take_steps(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         for _ in 0..MAX_STEPS {
-            let Some(step) = self.member(identity, row).next_step(row) else { return };
+            let Some(step) = self.member(identity).next_step(row) else { return };
             match step {
                 MemberStep::Restore => self.leave_withdrawn(identity, row).await,
                 MemberStep::Stop => self.stop(identity, row).await,
@@ -206,10 +215,15 @@ impl RolloutTask {
         &mut self,
         identity: &PluginIdentity,
         row: &DesiredPlugin,
-        obstacle: Option<Obstacle>,
+        member: &MemberVersions,
     ) {
         let name = &identity.1;
-        let obstacle = obstacle.map(|obstacle| describe_obstacle(&obstacle, name));
+        let obstacle = member.obstacle(row).map(|obstacle| {
+            let is_active = matches!(obstacle, Obstacle::LacksActive(_));
+            let lacked = if is_active { row.active.as_ref() } else { row.candidate_files() };
+            let may_fetch = lacked.is_some_and(|files| member.may_fetch(row, files));
+            describe_obstacle(&obstacle, name, self.why_files_are_lacking(may_fetch))
+        });
         let notice = obstacle.clone().or_else(|| self.describe_rollout(row, name));
         self.plugin(identity).obstacle = obstacle;
         if self.store.get(identity).is_none() && notice.is_none() {
@@ -221,6 +235,20 @@ impl RolloutTask {
             entry.notice = notice;
             entry.is_file_ignored = is_file_ignored;
             self.save().await;
+        }
+    }
+
+    fn why_files_are_lacking(&self, may_fetch: bool) -> &'static str {
+        if may_fetch {
+            "no member that is up has them, or it does not trust their signature. Copy or install them again"
+        } else if !self.trust.accepts_unsigned_files() {
+            "it refuses unsigned plugins. Sign them with a key that it trusts, and install them"
+        } else if !self.has_directory {
+            "it has no plugins.directory. Set one and restart it, or install them with a trusted signature"
+        } else if self.context.links.is_some() && !self.cluster.can_share {
+            "unsigned files travel only once all members are upgraded. Copy them into its plugins.directory"
+        } else {
+            "no plugin directory has had them. Copy them into plugins.directory"
         }
     }
 
@@ -247,24 +275,23 @@ fn is_in_use(row: &DesiredPlugin, file: Option<&PluginDigests>) -> bool {
 }
 
 /// Returns a sentence about the node, without its subject.
-fn describe_obstacle(obstacle: &Obstacle, name: &str) -> String {
+fn describe_obstacle(obstacle: &Obstacle, name: &str, cause: &str) -> String {
     match obstacle {
         Obstacle::ProvisionalLookup => format!(
             "runs the file of the lookup {name} provisionally, until the cluster activates it or the \
              recorded version lists every connected member"
         ),
         Obstacle::LacksActive(version) => format!(
-            "lacks trusted files of {name} {version}, the active version; copy them into plugins.directory, \
-             or install them with a trusted signature. If the plugin is unused, run \
-             `muster plugin remove {name}`"
+            "lacks trusted files of {name} {version}, the active version; {cause}. If the plugin is \
+             unused, run `muster plugin remove {name}`"
         ),
         Obstacle::CannotRunActive(version) => format!(
             "has failed to activate {name} {version}, the active version; see `muster plugin status {name}` \
              there, fix the cause and restart it"
         ),
         Obstacle::LacksCandidate(version) => format!(
-            "lacks trusted files of {name} {version}, the candidate, and takes no part in its rollout; copy \
-             them into plugins.directory"
+            "lacks trusted files of {name} {version}, the candidate, and takes no part in its rollout; \
+             {cause}"
         ),
         Obstacle::Disagreement => format!(
             "keeps its own version of {name}, because the members differed before their upgrade; run \

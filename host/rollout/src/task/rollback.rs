@@ -3,9 +3,8 @@
 use super::RolloutTask;
 use crate::RolloutError;
 use crate::candidate::LocalCandidate;
-use crate::file_transfer::{fetch, is_on_any_member};
+use crate::file_transfer::fetch;
 use crate::history::HistoryEvent;
-use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::format_error_chain;
 use crate::status::RollbackRecord;
@@ -39,6 +38,7 @@ impl RolloutTask {
         } else {
             self.abort_candidate(identity, reason.clone()).await;
         }
+        let row = self.context.desired.get(identity).unwrap_or_default();
         let plugin = self.plugin(identity);
         match (role, differences) {
             (TrialRole::Candidate(serial), None) => {
@@ -48,7 +48,7 @@ impl RolloutTask {
             }
             (TrialRole::Candidate(serial), Some(differences)) => {
                 let approved = signing_statement(&digests).digest();
-                plugin.refusal = Some(PluginOp::Pause { serial, node, differences, approved });
+                plugin.refusal = Some(row.veto(serial, node, differences, approved));
             }
             (TrialRole::File | TrialRole::CatchUp(_), _) => _ = plugin.failed.insert(digests),
         }
@@ -90,9 +90,7 @@ impl RolloutTask {
         let stopped = entry.active.clone();
         entry.deactivate();
         if row.in_use().next().is_none() {
-            entry.stored.retain(|files| {
-                files.origin == VersionOrigin::Directory || file.as_ref() == Some(&files.digests)
-            });
+            entry.stored.retain(|files| file.as_ref() == Some(&files.digests));
         }
         tracing::warn!(plugin = identity.1, "stopped a version that the cluster does not run");
         if let Some(version) = stopped.filter(|version| row.has_withdrawn(version)) {
@@ -145,17 +143,11 @@ impl RolloutTask {
         let previous = row.previous.as_ref().map(PluginDigests::id).or_else(|| entry.previous.clone());
         let is_own = entry.has_previous && entry.previous == previous && entry.active == row.active_id();
         let lacked = row.previous.as_ref().filter(|files| entry.files(&files.id()).is_none());
-        if let Some((files, links)) = lacked.zip(self.context.links.clone()) {
-            // Unsigned files do not travel, so this member cannot test them.
-            if !self.trust.accepts_installations() && is_on_any_member(&links, files).await {
-                return Ok(());
-            }
-            let may_fetch = self.trust.accepts_unsigned_installations()
-                || (self.trust.accepts_installations() && files.signature.is_some());
-            if may_fetch && let Some(package) = fetch(&links, files).await {
-                self.check_admissible(&package, VersionOrigin::Installed)?;
-                self.store_package(&package, VersionOrigin::Installed).await?;
-            }
+        if let Some((files, links)) = lacked.zip(self.context.links.clone())
+            && self.member(identity).may_fetch(row, files)
+            && let Some(package) = fetch(&links, files).await
+        {
+            self.store_fetched(identity, &package).await?;
         }
         let version = match self.plugin(identity).previous.clone().filter(|_| is_own) {
             Some(version) => version,

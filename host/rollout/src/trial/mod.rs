@@ -125,6 +125,8 @@ pub struct VersionTrial {
     probes: probes::ProbeSampler,
     /// Whether an operator has accepted the candidate's differences.
     is_accepted: AtomicBool,
+    /// Whether it is known to differ. The faults that it returns are then part of the operator's decision.
+    has_differences: AtomicBool,
     /// Number of extra probes that the stage asks for.
     missing_runs: AtomicU64,
 }
@@ -160,6 +162,7 @@ impl VersionTrial {
             record,
             probes: probes::ProbeSampler::new(limits),
             is_accepted: AtomicBool::new(false),
+            has_differences: AtomicBool::new(false),
             missing_runs: AtomicU64::new(0),
         }
     }
@@ -183,6 +186,11 @@ impl VersionTrial {
         baseline: Option<TrialCall<'_>>,
         describe: impl FnOnce() -> Option<Difference>,
     ) -> ComparisonOutcome {
+        if matches!(candidate.result, Err(PluginError::Fault { .. }))
+            && self.has_differences.load(Ordering::Relaxed)
+        {
+            return ComparisonOutcome::Other;
+        }
         let Some(observed) = candidate.observed(self.record.started) else { return ComparisonOutcome::Other };
         match (candidate.result, baseline.and_then(|call| Some((call.result.ok()?, call.elapsed)))) {
             // Different results take different time, which is no malfunction.
@@ -209,9 +217,10 @@ impl VersionTrial {
         self.missing_runs.store(missing_runs, Ordering::Relaxed);
     }
 
-    /// Adds the proven differences to `all`.
+    /// Adds the proven differences to `all`, which has those of the test cases and of other members.
     pub(crate) fn collect_differences(&self, all: &mut Vec<Difference>) {
         merge_differences(all, self.evidence().differences());
+        self.has_differences.store(!all.is_empty(), Ordering::Relaxed);
     }
 
     /// Returns the statistics so far.

@@ -20,6 +20,8 @@ pub(crate) struct PluginEntry {
     pub(crate) previous: Option<VersionId>,
     /// Whether there is a previous version, which may be the bundled one.
     pub(crate) has_previous: bool,
+    /// Whether the previous version was in quarantine when it was replaced.
+    pub(crate) was_previous_quarantined: bool,
     /// Oldest first.
     pub(crate) stored: Vec<StoredFiles>,
     /// The last file of `plugins.directory` that needed nothing more. The row may forget its version.

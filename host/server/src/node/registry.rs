@@ -188,6 +188,7 @@ async fn create_parts(
         plugins: plugins.clone(),
         secrets: secrets.clone(),
         desired: DesiredPlugins::default(),
+        rollouts: rollouts.clone(),
         naming: naming.clone(),
         sync_lock: Arc::default(),
     };
@@ -241,6 +242,7 @@ fn rollout_context(
             binder: parts.binder.clone(),
             grpc: parts.server.clone(),
             lookup,
+            failures: context.plugin_failures.clone(),
             members: parts.members.clone(),
         }),
         configs: Arc::new(StoredConfigs(configs.clone())),
@@ -326,6 +328,7 @@ fn naming_api(
         pushes: push.clone(),
         grpc_naming: parts.grpc_naming.clone(),
         plugins: plugins.clone(),
+        rollouts: parts.rollouts.clone(),
         grants: grants.clone(),
         members: roster.clone(),
         peers: MemberClient::new(NodeId(store.node_id()), roster.clone(), links.clone()),

@@ -145,6 +145,7 @@ impl SettingsReloader {
         secrets: &SecretStore,
     ) -> Result<(LocalFilters, PreparedHooks), StartError> {
         let plugins = &self.binder.plugins;
+        self.binder.rollouts.await_named_plugins(plugins, settings).await;
         named_checks::validate(settings, plugins, secrets).await?;
         let filters = LocalFilters::load(plugins, secrets, &settings.filters, &settings.subscribers).await?;
         let hooks = self.hooks.prepare_with(secrets, &settings.hooks).await?;

@@ -9,6 +9,7 @@ use muster_lookup::ActiveLookup;
 use muster_protocols::grpc::GrpcServer;
 use muster_registry::filters::{FilterBinder, current_calls};
 use muster_registry::naming::{NamingError, PublishedServices};
+use muster_rollout::plugin_failures::PluginFailures;
 use muster_rollout::plugins::PluginIdentity;
 use muster_rollout::{CallInput, RolloutRegistry};
 use muster_wasm::{LookupCall, PluginVersion};
@@ -27,6 +28,8 @@ pub(super) struct RolloutTarget {
     pub(super) grpc: Arc<GrpcServer>,
     /// The member lookup.
     pub(super) lookup: ActiveLookup,
+    /// The failures of the lookup, among others.
+    pub(super) failures: PluginFailures,
     /// The members that it has found, and those of the Raft group.
     pub(super) members: MemberList,
 }
@@ -81,6 +84,10 @@ impl RolloutRegistry for RolloutTarget {
 
     fn lookup_call(&self, name: &str) -> Option<LookupCall> {
         self.lookup.call(name)
+    }
+
+    fn is_lookup_failing(&self) -> bool {
+        self.failures.is_lookup_failing()
     }
 
     fn check_lookup<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<(), String>> {

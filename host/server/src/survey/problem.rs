@@ -41,6 +41,7 @@ impl Impact {
             | Code::ReloadFailed
             | Code::ChecksLate
             | Code::PluginSkipped
+            | Code::PluginFileMissing
             | Code::ProviderUnavailable
             | Code::GroupAmbiguous
             | Code::CertificateExpiring

@@ -15,7 +15,7 @@ use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
 use muster_core::{ServiceKey, check_timing};
-use muster_wasm::{PluginHost, SettingsChange, SettingsReport};
+use muster_wasm::{HealthCheck, PluginHost, SettingsChange, SettingsReport};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ pub(crate) async fn parse(
         return Ok((checker, warnings));
     }
     restore_redacted(&mut checker, stored);
-    let plugin = app.plugins.health_check(&checker.kind).ok_or_else(|| unknown_kind(app, &checker.kind))?;
+    let plugin = find(app, &checker.kind).await?;
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     // An older member would store a check that it cannot run, and misjudge its share of the instances.
@@ -220,9 +220,13 @@ pub(crate) fn kinds(app: &NamingApi) -> Vec<String> {
     kinds
 }
 
-/// Returns the error for a type that is not among [`kinds`].
-pub(crate) fn unknown_kind(app: &NamingApi, kind: &str) -> ApiError {
-    ApiError::illegal(format!("unknown health checker type '{kind}', known types: {}", kinds(app).join(", ")))
+/// Returns the plugin of a type, whose file may just have been copied.
+pub(crate) async fn find(app: &NamingApi, kind: &str) -> Result<HealthCheck, ApiError> {
+    app.rollouts.await_plugin(&app.plugins, PluginKind::HealthCheck, kind).await;
+    app.plugins.health_check(kind).ok_or_else(|| {
+        let known = kinds(app).join(", ");
+        ApiError::illegal(format!("unknown health checker type '{kind}', known types: {known}"))
+    })
 }
 
 /// Returns every type with its default settings (`health/checkers`).

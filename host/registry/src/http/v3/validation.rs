@@ -34,8 +34,8 @@ async fn validate_change(call: &Call<'_>, request: ValidateServiceChange) -> Res
         ServiceChangeKind::Check => {
             let cluster = forms::cluster(call).to_owned();
             let kind = call.params.required("checkType")?.to_owned();
-            if kind != NO_CHECKER && call.app.plugins.health_check(&kind).is_none() {
-                return Err(checker::unknown_kind(call.app, &kind));
+            if kind != NO_CHECKER {
+                checker::find(call.app, &kind).await?;
             }
             let settings = ClusterSettings {
                 checker: CheckerSettings { kind, ..CheckerSettings::default() },

@@ -27,6 +27,7 @@ pub(crate) fn of_members(survey: &ClusterSurvey) -> Vec<Problem> {
         problems.extend(differences::problems(survey, member));
         problems.extend(plugin_files::problems(survey, member));
     }
+    problems.extend(plugin_files::abandoned(survey));
     problems.extend(group::problems(survey));
     problems
 }

@@ -11,8 +11,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     let files = member.status.iter().flat_map(|status| status.skipped_plugin_files.iter().flatten());
     let skipped = files.map(|SkippedPluginFile { path, reason, .. }| {
         let detail = format!("{path}: {reason}");
-        let advice = "fix the cause, or copy the previous files back; the node notices that without a \
-                      restart. Removing the file removes the plugin at the next start";
+        let advice = "fix, replace or delete the file; the node notices that without a restart";
         Problem::of_member(Code::PluginSkipped, address, format!("{address} skips {detail}"), advice)
             .with_detail(Some(&detail))
     });
@@ -22,7 +21,31 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
             Problem::of_member(Code::PluginsDiffer, address, format!("{address} {obstacle}"), advice)
                 .with_detail(Some(&format!("it {obstacle}")))
         });
-    skipped.chain(obstacles).chain(missing_plugins(survey, member)).collect()
+    let uncopied = member.status.iter().flat_map(|status| &status.uncopied_plugins).map(|name| {
+        let detail = format!("needs {name} at a start, but lacks its active version in plugins.directory");
+        let advice = format!("run `muster plugin export {name}` in that directory");
+        Problem::of_member(Code::PluginFileMissing, address, format!("{address} {detail}"), advice)
+            .with_detail(Some(&format!("it {detail}")))
+    });
+    skipped.chain(obstacles).chain(uncopied).chain(missing_plugins(survey, member)).collect()
+}
+
+/// Returns the plugins that are unused, and in no member's directory any more.
+pub(super) fn abandoned(survey: &ClusterSurvey) -> Vec<Problem> {
+    let Some(first) = survey.members.iter().min_by_key(|member| &member.listed.address) else {
+        return Vec::new();
+    };
+    let reports = |member: &SurveyedMember, name: &String| {
+        member.status.as_ref().is_some_and(|status| status.abandoned_plugins.contains(name))
+    };
+    let names = first.status.iter().flat_map(|status| &status.abandoned_plugins);
+    let problems = names.filter(|name| survey.members.iter().all(|one| reports(one, name))).map(|name| {
+        let detail = format!("the plugin {name} is unused, and in no plugins.directory any more");
+        let advice = format!("if you no longer need it, run `muster plugin remove {name}`");
+        Problem::of_member(Code::PluginFileMissing, &first.listed.address, detail.clone(), advice)
+            .with_detail(Some(&detail))
+    });
+    problems.collect()
 }
 
 fn missing_plugins(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> {
@@ -36,8 +59,7 @@ fn missing_plugins(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Pr
     }
     let address = &member.listed.address;
     let detail = format!("lacks {}, which another member runs", Vec::from_iter(missing).join(", "));
-    let advice =
-        "copy the plugin's files into its plugins.directory, or see `muster plugin status --cluster`";
+    let advice = "if that lasts, see `muster plugin status --cluster`";
     let problem = Problem::of_member(Code::PluginsDiffer, address, format!("{address} {detail}"), advice);
     Some(problem.with_detail(Some(&format!("it {detail}"))))
 }

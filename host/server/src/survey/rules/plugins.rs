@@ -41,6 +41,13 @@ pub(crate) fn of_plugins(
                 .or_default()
                 .add(name, quarantine(name, plugin));
         }
+        for plugin in &status.missing_plugins {
+            let finding = ProblemText::new(
+                format!("{name} does not run the plugin {plugin}, which is in use"),
+                format!("if that lasts, `muster plugin status {plugin}` says why it cannot fetch the files"),
+            );
+            found.entry((Code::PluginFailing, plugin.clone())).or_default().add(name, finding);
+        }
         let failures = &status.plugin_failures.items;
         let unlisted = status.plugin_failures.total.saturating_sub(failures.len());
         for (index, failure) in failures.iter().enumerate() {
