@@ -201,6 +201,10 @@ export const namedProblems = {
     (n) => `${n} skips a plugin file`,
     (n) => `${n} 跳过了一个插件文件`,
   ),
+  'plugin-file-missing': sentence(
+    (n) => `The plugin directory of ${n} lacks a file`,
+    (n) => `${n} 的插件目录缺少文件`,
+  ),
   'settings-differ': sentence(
     (n) => `${n} has different settings`,
     (n) => `${n} 的设置与其他节点不一致`,

@@ -27,7 +27,7 @@ export const SERVICE_STATES = [
 
 export type ServiceState = (typeof SERVICE_STATES)[number];
 
-/** A member of release 0.7.0 reports only `status`. */
+/** The state of a service whose summary has only `status`. */
 const STATE_OF_STATUS: Record<Service['status'], State> = {
   healthy: 'working',
   degraded: 'degraded',
