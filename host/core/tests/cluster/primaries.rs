@@ -160,25 +160,17 @@ fn registering_the_servers_anew_gives_the_former_primary_no_writers() {
 fn a_former_primary_gets_no_writers_in_a_service_that_was_emptied() {
     let mut world = after_a_failover();
     [A, B, C].into_iter().for_each(|port| world.deregister_server(port));
-    world.wait(5_000);
-    world.add_server(A, Writable);
-    world.wait(5_000);
+    // Its health and its role are separate writes, which may be committed in either order.
+    world.disturb_writes();
+    for _ in 0..10 {
+        world.wait(A_WHILE);
+        world.add_server(A, Writable);
+        world.wait(A_WHILE);
+        world.deregister_server(A);
+    }
+    world.end_faults();
     world.add_server(B, Writable);
     assert_next(&mut world, A_WHILE, &[&[B], NOTHING, &[B]]);
-}
-
-#[test]
-fn a_promoted_server_that_was_just_disabled_does_not_take_the_record() {
-    for delay in (0..4).map(|step| 700 * step) {
-        let mut world = with_primary_a();
-        world.set_server(B, Writable);
-        world.wait(A_WHILE + delay);
-        world.enable_server(B, false);
-        world.set_server(A, Stopped);
-        world.wait(A_WHILE);
-        world.set_server(A, Writable);
-        assert_next(&mut world, A_WHILE, &[&[A], NOTHING, &[A]]);
-    }
 }
 
 #[test]

@@ -71,6 +71,7 @@ impl<'a, F: Fn(&str) -> bool> PrimaryRules<'a, F> {
         let published = Role::published(&instance.metadata);
         let check = &instance.check;
         let observation = self.record.servers().get(&id).map(|known| known.observation);
+        let expects_role = self.has_roles || (self.record.has_departed() && check.awaits_role());
         match observation {
             _ if is_admitted && (self.is_doubted)(&id) => Some(Correction::Reject(UNKNOWN_ROLE)),
             Some(observation) if is_admitted && observation.can_take_writes() => {
@@ -79,10 +80,7 @@ impl<'a, F: Fn(&str) -> bool> PrimaryRules<'a, F> {
                     published != Some(Role::Primary) && instance.metadata.get(KEY_STALE).is_none();
                 (lacks_role && instance.healthy && observation.role.is_some()).then_some(Correction::Promote)
             }
-            None if instance.healthy && self.record.has_departed() && check.awaits_role() => {
-                Some(Correction::HoldBack)
-            }
-            _ if !self.has_roles && published != Some(Role::Primary) => None,
+            _ if !expects_role && published != Some(Role::Primary) => None,
             // This includes a replica that does not respond, which is no standby.
             Some(ServerObservation { role: None, is_passing: false, .. }) => {
                 Some(Correction::Reject(UNKNOWN_ROLE))

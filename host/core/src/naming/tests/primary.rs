@@ -1,7 +1,7 @@
 //! The recorded primary on one node. The cluster simulation has the failovers.
 
 use super::facts::{PRIMARY, REPLICA, listed, node, pairs, role, select};
-use super::roles::{SINGLE_PRIMARY, primaries, shown};
+use super::roles::{SINGLE_PRIMARY, deregister, primaries, shown};
 use super::*;
 use crate::instance_health::Health;
 use Outcome::{Failed, FailedNow, Passed};
@@ -90,6 +90,22 @@ fn a_replica_that_does_not_respond_is_unhealthy_and_can_still_be_promoted() {
     assert_eq!(health(&node, 2), Health::Failing);
     answer(&mut node, 10_000, &[STOPPED, WRITABLE]);
     assert_eq!(shown(&node), [2]);
+}
+
+#[test]
+fn a_promoted_server_that_was_disabled_since_its_last_probe_does_not_take_the_record() {
+    let mut node = pair();
+    answer(&mut node, 6_000, &[WRITABLE, WRITABLE]);
+    node.propose(Command::PatchOverlay {
+        service: web(),
+        metadata_id: at(2).metadata_id(),
+        enabled: Some(false),
+        weight: None,
+        metadata: None,
+    });
+    deregister(&mut node, 1);
+    node.run_to(node.now.0 + 100);
+    assert_eq!(recorded(&node), None);
 }
 
 #[test]

@@ -132,6 +132,10 @@ impl World {
         self.administer(&Command::Primary { service: orders_db(), op, at: self.millis(0) });
     }
 
+    pub(crate) fn disturb_writes(&mut self) {
+        self.databases.has_faulty_writes = true;
+    }
+
     pub(crate) fn set_awaits_upgrade(&mut self, awaits_upgrade: bool) {
         self.databases.awaits_upgrade = awaits_upgrade;
     }

@@ -57,7 +57,7 @@ impl World {
             2 | 3 => self.end_faults(),
             _ => {}
         }
-        self.databases.has_faulty_writes = true;
+        self.disturb_writes();
         let longest = [500, 5_000, 40_000][self.up_to(2) as usize];
         let pause = self.up_to(longest);
         self.wait(pause);
