@@ -99,10 +99,10 @@ impl Site {
         let (state, status) = self.wait(&version, &["active", "paused", "failed"]);
         assert_eq!(state == "active", is_late, "{mutation}: {status:#}");
         mutate.into_iter().for_each(|mutate| mutate());
-        // A returned fault is a difference if the test cases show it.
-        let malfunctions = ["trap", "invalid", "empty", "fault"];
-        let is_malfunction =
-            malfunctions[..if is_late { 4 } else { 2 }].iter().any(|name| mutation.starts_with(name));
+        // A returned fault is a difference only if a test case shows it. The check's shows in shadow.
+        let is_live = is_late || guest == "mutant:mutant";
+        let starts_with = |names: [&str; 2]| names.iter().any(|name| mutation.starts_with(name));
+        let is_malfunction = starts_with(["trap", "invalid"]) || (is_live && starts_with(["fault", "empty"]));
         // A version that is taken off probation shows as failed until it is the candidate again.
         let (_, status) = self.wait(&version, &[if is_malfunction { "failed" } else { "paused" }]);
         if !is_malfunction {
