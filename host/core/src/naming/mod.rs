@@ -228,7 +228,8 @@ impl Naming {
                 Some(rules) => rules.apply_to_all(&instances),
                 None => instances,
             };
-            let notes = self.checks.notes(service);
+            let copies = self.registry.last_known.seeds.current(service);
+            let notes = self.checks.notes(service).with_current_copies(copies);
             self.registry.snapshot(service, instances, notes, self.revision)
         });
         if snapshot.as_ref().is_some_and(|snapshot| snapshot.metadata.is_some()) {

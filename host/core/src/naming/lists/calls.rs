@@ -3,8 +3,8 @@
 //! Queries, pushes, DNS, filters, summaries, `explain` and drains all use these steps, in this order:
 //!
 //! 1. Leave out other service clusters, and disabled instances.
-//! 2. Hold back newcomers, while an instance that has passed their check gets calls.
-//! 3. Spare the failing instances that no passing one replaces, which shows them as healthy.
+//! 2. Hold back newcomers, while an instance that has passed their check gets calls, or a healthy copy.
+//! 3. Spare the failing instances that neither a passing one nor copies replace: show them as healthy.
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
 
@@ -45,6 +45,12 @@ fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
     !instance.healthy && !instance.check.failed.is_empty() && (is_updated || still_hides())
 }
 
+/// Returns whether an instance fails a check that it has passed before.
+fn has_lapsed(instance: &Instance) -> bool {
+    let check = &instance.check;
+    instance.health() == Health::Failing && check.passed.iter().any(|one| Some(one) == check.revision())
+}
+
 /// The passes of the instances of one protocol that take calls.
 #[derive(Default)]
 struct ProtocolPasses<'a> {
@@ -56,6 +62,10 @@ struct ProtocolPasses<'a> {
     /// Whether one has passed the check that it has now.
     has_current: bool,
     may_have_primary: bool,
+    /// The number of copies from another registry that have no remaining time.
+    copies: usize,
+    /// The number of instances in service that [have lapsed](has_lapsed).
+    lapsed: usize,
 }
 
 /// The passes in a list, by protocol.
@@ -77,6 +87,9 @@ impl<'a> Passes<'a> {
                 continue;
             }
             if !takes_calls(instance) {
+                if instance.is_in_service() && has_lapsed(instance) {
+                    all.entry(protocol(instance)).or_default().lapsed += 1;
+                }
                 // The check tells roles apart, so no primary is better for writers than a possible replica.
                 if has_single_primary && (check.has_role || instance.health() == Health::Standby) {
                     all.entry(protocol(instance)).or_default().may_have_primary = true;
@@ -85,6 +98,7 @@ impl<'a> Passes<'a> {
             }
             let passes = all.entry(protocol(instance)).or_default();
             passes.may_have_primary |= has_single_primary || check.has_role;
+            passes.copies += usize::from(service.checks.is_current_copy(instance));
             passes.has_current |= check.has_current_pass();
             passes.revisions.extend(check.passed.iter());
             if !check.is_retained() && !check.is_unverified {
@@ -122,7 +136,7 @@ impl<'a> Passes<'a> {
         let has_same_check = check.revision() == Some(&newcomer.revision);
         // The others may be dead, so they are only better than a newcomer that is known to fail.
         let revisions = if newcomer.has_failed { &passes.revisions } else { &passes.live_revisions };
-        (has_same_check && !revisions.is_empty())
+        (has_same_check && (!revisions.is_empty() || passes.copies > 0))
             || revisions.contains(&*newcomer.revision)
             || passes.spared_revisions.contains(&*newcomer.revision)
     }
@@ -133,7 +147,9 @@ impl<'a> Passes<'a> {
         let check = &failing.check;
         let Some(passes) = self.0.get(protocol(failing)) else { return false };
         let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
-        (is_newcomer && passes.has_current) || check.failed.iter().any(|one| passes.revisions.contains(one))
+        // Copies are not probed and may be just as broken, so a few must not get the calls of many.
+        let has_enough_copies = has_lapsed(failing) && passes.copies >= passes.lapsed.max(1);
+        has_enough_copies || (is_newcomer && passes.has_current) || check.failed.iter().any(|one| passes.revisions.contains(one))
     }
 
     fn spare(&self, failing: &Instance) -> bool {

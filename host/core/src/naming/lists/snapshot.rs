@@ -48,17 +48,34 @@ pub struct CheckNotes {
     rare: Option<Box<RareNotes>>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct RareNotes {
     skips_batches: bool,
     primary: Option<Arc<PrimaryRecord>>,
+    current_copies: InstanceList,
 }
 
 impl CheckNotes {
     pub(in crate::naming) fn new(skips_batches: bool, primary: Option<Arc<PrimaryRecord>>) -> Self {
-        let rare =
-            (skips_batches || primary.is_some()).then(|| Box::new(RareNotes { skips_batches, primary }));
+        let rare = (skips_batches || primary.is_some())
+            .then(|| Box::new(RareNotes { skips_batches, primary, ..RareNotes::default() }));
         Self { substitutes: OnceLock::new(), rare }
+    }
+
+    /// Adds the instances that are copied from another registry, and have no remaining time.
+    pub(in crate::naming) fn with_current_copies<'a>(
+        mut self,
+        copies: impl Iterator<Item = &'a Arc<Instance>>,
+    ) -> Self {
+        let copies: Vec<_> = copies.cloned().collect();
+        if !copies.is_empty() {
+            self.rare.get_or_insert_default().current_copies = copies.into();
+        }
+        self
+    }
+
+    pub(super) fn is_current_copy(&self, instance: &Instance) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.current_copies.get(instance.sort_key()).is_some())
     }
 
     /// Returns whether a check leaves out instances because they are registered in a batch, without having

@@ -8,6 +8,7 @@
 //! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a
 //! leftover, and a provider whose connection ends becomes a seed until the source has had time to list it.
 
+use super::source::SILENT_AFTER;
 use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
@@ -64,7 +65,7 @@ pub struct Seeded {
     pub listed: usize,
     /// Seeds that are hidden because their providers have registered here.
     pub moved: usize,
-    /// Whether the refresh added or changed a listed instance.
+    /// Whether the refresh added, changed or omitted a listed instance.
     pub changed: bool,
 }
 
@@ -87,6 +88,8 @@ pub(in crate::naming) struct Seed {
     pub source: Option<ArcStr>,
     /// When the source last listed it.
     pub listed_at: Millis,
+    /// Whether that is known to be [`SILENT_AFTER`] ago.
+    is_stale: bool,
     pub expires: Millis,
     pub standing: SeedStanding,
     /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to
@@ -105,6 +108,7 @@ impl Seed {
             instance,
             source: None,
             listed_at: now,
+            is_stale: false,
             expires,
             standing,
             moved: now,
@@ -117,6 +121,16 @@ impl Seed {
     /// was last listed.
     pub(in crate::naming) fn is_at_source(&self) -> bool {
         self.standing == SeedStanding::Remote && self.omitted.is_none()
+    }
+
+    /// Returns whether its provider is at the source, which keeps listing it.
+    fn is_current(&self) -> bool {
+        self.is_at_source() && !self.is_stale
+    }
+
+    /// Returns when it expires, or stops being current.
+    fn next_change(&self) -> Millis {
+        if self.is_current() { self.expires.min(self.listed_at + SILENT_AFTER) } else { self.expires }
     }
 
     const fn is_listed(&self) -> bool {
@@ -249,6 +263,11 @@ impl Seeds {
         self.listed(service).map(|seed| &seed.instance)
     }
 
+    /// Returns the copied instances that have no remaining time.
+    pub(in crate::naming) fn current(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.listed(service).filter(|seed| seed.is_current()).map(|seed| &seed.instance)
+    }
+
     /// Returns the instances whose providers may be on their way to the source.
     pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
@@ -311,7 +330,7 @@ impl Seeds {
             return Err(SeedError::Full);
         }
         let moved = seeds.values().filter(|seed| seed.standing == SeedStanding::Moved).count();
-        let shown = |seed: &Seed| (seed.instance.clone(), seed.standing);
+        let shown = |seed: &Seed| (seed.instance.clone(), seed.standing, seed.is_current());
         let changed = !listed(&seeds).map(shown).eq(self.listed(service).map(shown));
         let seeded = Seeded { listed: listed(&seeds).count(), moved, changed };
         self.remove(service);
@@ -438,7 +457,12 @@ impl Seeds {
         let mut changed = Vec::new();
         while let Some((_, key)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
             let Some(mut service) = self.remove(&key) else { break };
+            let mut has_gone_stale = false;
             service.seeds.retain(|_, seed| {
+                if seed.is_current() && now.since(seed.listed_at) >= SILENT_AFTER {
+                    seed.is_stale = true;
+                    has_gone_stale = true;
+                }
                 if let Some(link) = service.link.as_mut().filter(|_| seed.is_at_source()) {
                     seed.expires = seed.expires.max(renewed_until);
                     link.expires = link.expires.max(renewed_until);
@@ -449,7 +473,7 @@ impl Seeds {
                 }
                 seed.expires > now
             });
-            let has_changed = listed(&service.seeds).count() != service.listed;
+            let has_changed = has_gone_stale || listed(&service.seeds).count() != service.listed;
             self.insert(&key, service.seeds, service.link.filter(|link| link.expires > now));
             changed.extend(has_changed.then_some(key));
         }
@@ -464,7 +488,7 @@ impl Seeds {
     }
 
     fn insert(&mut self, key: &ServiceKey, seeds: SeedMap, link: Option<Link>) {
-        let expiries = seeds.values().map(|seed| seed.expires).chain(link.map(|link| link.expires));
+        let expiries = seeds.values().map(Seed::next_change).chain(link.map(|link| link.expires));
         let Some(next_expiry) = expiries.min() else { return };
         let listed = listed(&seeds).count();
         let bytes = size(key, &seeds);

@@ -52,6 +52,53 @@ impl TestNode {
     }
 }
 
+/// Lists `copies` as the instances of another registry.
+fn copy(node: &mut TestNode, copies: &[Instance]) {
+    let lifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way: true };
+    node.step(|naming, now| naming.seed(now, &web(), copies.to_vec(), None, lifetime)).unwrap();
+}
+
+#[test]
+fn healthy_copy_holds_back_a_newcomer_until_it_has_a_remaining_time() {
+    let mut node = TestNode::new(NamingOptions::default());
+    node.bind(namespace(), Some(readiness("HTTP")));
+    copy(&mut node, &[at(8)]);
+    node.publish(1, vec![at(1)]);
+    assert_eq!(node.run_failing(&[1]), [[8]]);
+    node.run_failing(&[1]);
+    assert_eq!(node.ports(&CLIENT), [1, 8], "the source is silent");
+    for (copies, is_held_back) in [
+        (vec![at(8)], true),
+        (vec![], false),
+        (vec![Instance { healthy: false, ..at(8) }], false),
+        (vec![Instance { enabled: false, ..at(8) }], false),
+        (vec![with(8, &[("protocol", "dubbo")])], false),
+        (vec![at(8)], true),
+    ] {
+        copy(&mut node, &copies);
+        assert_eq!(!node.ports(&CLIENT).contains(&1), is_held_back, "{copies:?}");
+    }
+    node.run_probes(1_100, |_| Outcome::Passed);
+    assert_eq!(node.ports(&CLIENT), [1, 8]);
+}
+
+#[test]
+fn copies_replace_as_many_instances_that_have_passed_their_check() {
+    let mut node = node(readiness("HTTP"));
+    node.run_failing(&[1, 2]);
+    copy(&mut node, &[at(8)]);
+    assert_eq!(node.ports(&CLIENT), [1, 2, 8]);
+    copy(&mut node, &[at(8), at(9)]);
+    assert_eq!(node.ports(&CLIENT), [8, 9]);
+    copy(&mut node, &[at(8)]);
+    assert_eq!(node.ports(&CLIENT), [1, 2, 8, 9], "one is about to be removed");
+
+    node.bind(namespace(), Some(readiness("TCP")));
+    node.run_failing(&[1, 2]);
+    copy(&mut node, &[at(8), at(9)]);
+    assert_eq!(node.ports(&CLIENT), [1, 2, 8, 9], "the new check may be wrong");
+}
+
 #[test]
 fn newcomer_is_probed_every_second_and_listed_at_its_first_pass() {
     let mut node = node(readiness("HTTP"));
