@@ -142,6 +142,7 @@ types! {
 
     /// List the instances that are registered here, without seeds and last-known instances.
     ///
+    /// Ephemeral instances are left out while they are held back, or hidden because they fail.
     /// Status 503 means that the member is starting or cut off from the others.
     pub struct ListRegistrations {
         /// With `revision`, the values of an earlier response, to get only the services that

@@ -1,10 +1,13 @@
 //! The instances that are registered here, as another registry should list them.
-//! Seeds and last-known instances are not among them.
+//! Seeds and last-known instances are not among them. Nor are the ephemeral instances that clients do not get
+//! because of their check, since Dubbo calls whatever is listed.
 
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
-use crate::instance::Instance;
+use crate::instance::{Instance, InstanceSortKey};
 use crate::naming::Naming;
+use crate::naming::lists::calls::DecidedInstance;
+use crate::naming::lists::query::{ExclusionStep, InstanceQuery};
 use crate::naming::registry::ServiceEntry;
 use crate::time::Millis;
 use std::sync::Arc;
@@ -51,7 +54,14 @@ impl Naming {
         let view = |(key, entry): (&ServiceKey, &ServiceEntry)| {
             let mut seen = HashSet::default();
             let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
+            let omitted = self.omitted_by_checks(entry);
+            let is_omitted = |instance: &Instance| {
+                let listed = entry.snapshot.as_ref().and_then(|list| list.instances.get(instance.sort_key()));
+                // Only the next snapshot decides on a newcomer that has just registered.
+                omitted.contains(&instance.sort_key()) || (listed.is_none() && instance.awaits_admission())
+            };
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
+            let shown = shown.filter(|instance| !instance.ephemeral || !is_omitted(instance));
             let served = |instance: &Instance| entry.snapshot.as_ref()?.substitute(instance).cloned();
             RegisteredService {
                 service: key.clone(),
@@ -67,5 +77,16 @@ impl Naming {
             is_complete: !self.is_in_restart_hold(now) || self.has_loaded_complete_data(),
             services: services.filter(has_changed).map(view).collect(),
         })
+    }
+
+    /// Returns the instances that are held back, or hidden because they fail.
+    fn omitted_by_checks<'a>(&self, entry: &'a ServiceEntry) -> HashSet<InstanceSortKey<'a>> {
+        let Some(snapshot) = entry.snapshot.as_ref() else { return HashSet::default() };
+        let protection = self.options.protection;
+        let query = InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection };
+        let is_omitted = |one: &DecidedInstance<'_>| {
+            one.calls.exclusion() == Some(ExclusionStep::Failing) || snapshot.is_held_back(one.instance)
+        };
+        snapshot.decide(&query).instances.into_iter().filter(is_omitted).map(|one| one.instance.sort_key()).collect()
     }
 }

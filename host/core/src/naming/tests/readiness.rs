@@ -100,6 +100,24 @@ fn copies_replace_as_many_instances_that_have_passed_their_check() {
 }
 
 #[test]
+fn another_registry_gets_no_instance_that_is_held_back_or_hidden() {
+    let registered = |node: &mut TestNode| {
+        let service = node.step(|naming, now| naming.registrations(now, None)).unwrap().services.remove(0);
+        let mut all = Vec::from_iter(service.instances.iter().map(|one| (one.port, one.healthy)));
+        all.sort_unstable();
+        all
+    };
+    let mut node = node(readiness("HTTP"));
+    node.publish(3, vec![at(3)]);
+    node.run_failing(&[2, 3]);
+    assert_eq!(registered(&mut node), [(1, true)]);
+    node.run_failing(&[1, 2, 3]);
+    assert_eq!(registered(&mut node), [(1, true), (2, true)], "both are spared");
+    node.run_failing(&[]);
+    assert_eq!(registered(&mut node), [(1, true), (2, true), (3, true)]);
+}
+
+#[test]
 fn newcomer_is_probed_every_second_and_listed_at_its_first_pass() {
     let mut node = node(readiness("HTTP"));
     node.publish(3, vec![at(3)]);
