@@ -16,9 +16,10 @@ use tokio::time::{Instant, sleep};
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// By how much a lag may be too low, because a report takes time to arrive and the members' clocks differ.
 const LAG_TOLERANCE: Duration = Duration::from_secs(1);
-/// Time in which the link tries to write a changed instance. It waits up to 1 s for Nacos to list the last
-/// write, and up to 3 s for a pause in the requests for that address.
+/// Time after a change of an instance by which the link reports it as failed, unless Nacos lists it.
 const COPY_TIME: Duration = Duration::from_secs(5);
+/// Time for which such a failure may still pass: the link may have to replace an operator's values first.
+const COPY_TIMEOUT: Duration = Duration::from_secs(12);
 /// Begins the one finding about the services that Nacos fails to return.
 pub(crate) const UNREADABLE: &str = "unreadable in Nacos: ";
 const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
@@ -339,7 +340,8 @@ async fn wait_for_copy(
             return Ok(Some("the link is stopped, failing or behind".to_owned()));
         }
         let Some(copy) = state.instance else { return Ok(None) };
-        if Duration::from_millis(copy.lag_millis) + COPY_TIME < waited {
+        let needed = if copy.failed { COPY_TIMEOUT } else { COPY_TIME };
+        if Duration::from_millis(copy.lag_millis) + needed < waited {
             let fault = format!("the link cannot copy {address} of {}, and keeps trying", service.name());
             return Ok(copy.failed.then(|| escape::line(&fault).to_string()));
         }

@@ -100,7 +100,7 @@ fn provider_that_returns_to_an_edited_copy_is_not_taken_for_one() {
     let (source, node) = (start_node(), start_node());
     let moving = provider(&node, 1, 1.0);
     let follower = follow(&node, &source, " --two-way");
-    // It may take so early an edit for a leftover, and undo it.
+    // It would undo the edit.
     follower.signal("STOP");
     // As Nacos's console does, send back all the metadata that is shown.
     let shown = source.get("/nacos/v1/ns/instance/list?serviceName=web").json();

@@ -225,3 +225,21 @@ fn changes_that_the_link_never_copies_are_named() {
     node.delete(NAMESPACE).data();
     wait_for_status(&node, REMOVED, false);
 }
+
+#[test]
+fn a_copy_gets_musters_values_or_the_command_fails() {
+    const DRAIN: &str = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=1&enabled=false";
+    let nacos = start_node();
+    let node = start_node();
+    let servers = [server_of(&nacos)];
+    let _provider = provider(&node, "web", 1);
+    let link = link(&node, &servers, "caught up");
+    nacos.put(DRAIN).ok();
+    exits(&node, 0, "instance drain 127.0.0.1 --undo");
+    nacos.get("/nacos/v1/ns/instance/list?serviceName=web").has(200, "127.0.0.1");
+    wait_for_line(&link.log, "undid the drain of 127.0.0.1:1 of public/DEFAULT_GROUP/web", DEADLINE);
+
+    servers[0].accept_writes("/v3/admin/ns/instance");
+    nacos.put(DRAIN).ok();
+    prints(&node, 1, "instance enable web 127.0.0.1:1", "the link cannot copy 127.0.0.1:1 of web");
+}

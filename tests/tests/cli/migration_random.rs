@@ -269,11 +269,7 @@ impl World {
             format!("{seeds} seeds: {status}")
         })?;
         let [there, here] = [Side::Nacos, Side::Muster].map(|side| self.listed(side, "web"));
-        // The link ends a drain in Nacos only if it has seen one end on Muster.
-        let is_named =
-            |port: u64| status.contains(&format!(":{port} of public/DEFAULT_GROUP/web was changed in Nacos"));
-        let unnamed = here.iter().filter(|(port, _)| !is_named(*port));
-        ensure(there.iter().eq(unnamed), || format!("providers in Nacos: {there:?}; on Muster: {here:?}"))?;
+        ensure(there == here, || format!("providers in Nacos: {there:?}; on Muster: {here:?}"))?;
         let persistent = self.listed(Side::Muster, "db");
         for (index, port) in (0..COUNT).zip(1..) {
             let count = |all: &[(u64, String)]| all.iter().filter(|(listed, _)| *listed == port).count();

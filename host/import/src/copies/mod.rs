@@ -1,6 +1,5 @@
 //! The copies of Muster's ephemeral instances in Nacos: what both sides have, by service and address.
 
-mod edits;
 mod slot;
 
 pub(super) use slot::{Inspection, Need, Write};
@@ -46,7 +45,7 @@ pub(super) struct Copies {
     unmatched: BTreeMap<(ServiceName, Address), bool>,
 }
 
-fn describe(service: &ServiceName, (ip, port): &Address) -> String {
+pub(super) fn describe(service: &ServiceName, (ip, port): &Address) -> String {
     format!("{} of {}/{}/{}", format_address(ip, *port), service.namespace, service.group, service.name)
 }
 
@@ -313,6 +312,12 @@ impl Copies {
         self.services.get_mut(service)?.slots.get_mut(address)?.decide(&self.owner, inspection)
     }
 
+    /// See [`Slot::is_drain_undone_by`].
+    pub(super) fn is_drain_undone_by(&self, service: &ServiceName, address: &Address, write: &Write) -> bool {
+        let slot = self.services.get(service).and_then(|service| service.slots.get(address));
+        slot.is_some_and(|slot| slot.is_drain_undone_by(write))
+    }
+
     /// Records a write, with whether the instance existed, or why a request failed.
     pub(super) fn record(
         &mut self,
@@ -339,17 +344,16 @@ impl Copies {
     }
 
     /// Describes the instances that could not be written, or that Nacos shows with other values.
-    pub(super) fn failures(&self) -> Vec<String> {
+    pub(super) fn failures(&self, now: Millis) -> Vec<String> {
         let failure = |(name, address, slot): (_, _, &Slot)| {
-            let overridden =
-                slot.is_overridden().then_some("Nacos shows it with values that an operator set there");
-            let reason = slot.failure.as_deref().or(overridden)?;
+            let overdue = slot.is_overdue(now).then_some("Nacos still lists it with other values");
+            let reason = slot.failure.as_deref().or(overdue)?;
             Some(format!("instance {}{}{reason}", describe(name, address), LinkFindings::COPY_FAILED))
         };
         self.slots().filter_map(failure).collect()
     }
 
-    /// Describes the instances that are never copied, and the copies that were edited in Nacos.
+    /// Describes the instances that are never copied.
     pub(super) fn differences(&self) -> Vec<String> {
         let persistent =
             self.unmatched.iter().filter(|(_, is_repeated)| **is_repeated).map(|((name, address), _)| {
@@ -364,14 +368,7 @@ impl Copies {
                 )
             })
         });
-        let edited = self.slots().filter(|(.., slot)| slot.is_edited()).map(|(name, address, _)| {
-            format!(
-                "instance {} was changed in Nacos, but is registered on Muster: make the same change on \
-                 Muster, or undo it in Nacos",
-                describe(name, address)
-            )
-        });
-        persistent.chain(ambiguous).chain(edited).collect()
+        persistent.chain(ambiguous).collect()
     }
 }
 

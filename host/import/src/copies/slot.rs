@@ -7,14 +7,15 @@
 //! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark
 //!   when it returns.
 //! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
+//!   The side of the registration decides, so the link replaces it with Muster's values.
 //! - Its lists lag half a second behind; its table of clients does not.
 
-use super::edits::{KnownValues, differ, is_drained, overlaid};
 use crate::source::{Instance, Publishers};
 use muster_core::Millis;
 use muster_core::instance::{
     BEAT_INTERVAL, KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_COPY, KEY_DELETE_TIMEOUT,
 };
+use std::collections::BTreeMap;
 
 /// Time after its last heartbeat at which Nacos removes a copy. Nacos drops any client after 180 s.
 const COPY_TTL: Millis = Millis::from_secs(120);
@@ -27,12 +28,11 @@ const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
 const HANDOVER_TIME: Millis = Millis::from_secs(20);
 /// A heartbeat that is this late will not come.
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
-/// Time after a write from which other values in a list are surely an operator's, also in a
-/// cluster that lags.
-const READ_BACK_DELAY: Millis = Millis::from_secs(4);
-/// Time for which the drain of a provider that has left is remembered.
-/// Nacos keeps its values for a minute by default.
-const DRAIN_MEMORY: Millis = Millis::from_secs(600);
+/// Time after a change of a copy from which its earlier values in a list are an operator's. The servers of a
+/// cluster pass on a change after 1 s.
+const READ_BACK_DELAY: Millis = Millis::from_secs(2);
+/// Time after which a copy counts as failed while Nacos lists other values. Commands wait longer than this.
+const CONFIRMATION_TIME: Millis = Millis::from_secs(4);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
 /// Muster's state for one address.
@@ -63,7 +63,7 @@ pub(crate) enum Write {
     Copy(Instance),
     /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
     Release(Instance),
-    /// Replaces the operators' values with these, because leftovers hide those of the copy.
+    /// Replaces the operators' values with these, because they hide those of the copy.
     Repair(Instance),
     Remove(Instance),
     Beat(Instance),
@@ -97,6 +97,20 @@ pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
     copy
 }
 
+/// Returns whether consumers send an instance no requests.
+fn is_drained(instance: &Instance) -> bool {
+    !instance.enabled || instance.weight == 0.0
+}
+
+fn has_same_share(left: &Instance, right: &Instance) -> bool {
+    (left.weight, left.enabled) == (right.weight, right.enabled)
+}
+
+/// Returns whether two instances differ in a value that operators can set.
+fn differ(left: &Instance, right: &Instance) -> bool {
+    !has_same_share(left, right) || left.metadata != right.metadata
+}
+
 /// Returns whether a write must wait, and notes in `since` when the wait began. Nacos's list shows what an
 /// HTTP client has only if that client has been idle for a moment.
 fn wait_for_pause(since: &mut Option<Millis>, pause: Millis, now: Millis) -> bool {
@@ -107,24 +121,24 @@ fn wait_for_pause(since: &mut Option<Millis>, pause: Millis, now: Millis) -> boo
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     presence: Presence,
-    /// When the provider appeared on Muster, and when it left.
+    /// When the provider appeared on Muster.
     arrived: Millis,
-    left: Millis,
-    /// Whether it was drained on Muster since both sides last served it. Nacos may have stored that drain.
-    was_drained: bool,
     listed: Listed,
     /// The copy as it was sent. Nacos lists it with its operators' values on top.
     written: Option<Instance>,
-    /// `None` until Nacos has listed the copy. It outlasts a restart of Nacos, as operators' values do.
-    known: Option<KnownValues>,
+    /// Since when Nacos has not been seen to list the copy with Muster's values.
+    unconfirmed_since: Option<Millis>,
+    /// When the last reading began.
+    read_at: Millis,
     /// Readings that began before this time may lack the last write.
     settles: Millis,
     renew_at: Millis,
     /// Readings from this time on show whether operators' values hide the last write.
     read_back_at: Millis,
-    /// When such values were last replaced since the last write, and whether they ever were.
+    /// When the link last tried to replace such values, until that is confirmed.
     repaired: Option<Millis>,
-    has_overrides: bool,
+    /// What it has replaced them with.
+    overrides: Option<Instance>,
     /// The earliest time of the next inspection.
     pub(super) inspect_at: Millis,
     /// The HTTP client's time of last activity, and when that value was first seen.
@@ -147,55 +161,46 @@ impl Slot {
         if presence == self.presence {
             return;
         }
-        match &self.presence {
-            Presence::Registered(before) => {
-                self.was_drained |= is_drained(before);
-                self.left = now;
-            }
-            _ => self.arrived = now,
+        if !matches!(self.presence, Presence::Registered(_)) {
+            self.arrived = now;
         }
         self.presence = presence;
         self.waiting_since = None;
+        if self.shows_other_values() {
+            self.unconfirmed_since.get_or_insert(now);
+        }
     }
 
     /// Takes a reading of Nacos that began at `started`.
     pub(super) fn set_listed(&mut self, listed: Listed, started: Millis) {
-        if started >= self.settles {
-            self.written.take_if(|_| listed.copy.is_none());
-            self.listed = listed;
-            self.settles = started;
-            self.learn_values();
-        }
-    }
-
-    fn learn_values(&mut self) {
-        let Some(listed) = &self.listed.copy else {
-            // What is set while the provider is in Nacos predates its next copy.
-            self.known.take_if(|_| self.listed.real.is_some());
-            self.was_drained &=
-                self.listed.real.is_none() || matches!(self.presence, Presence::Registered(_));
+        if started < self.settles {
             return;
-        };
-        self.was_drained &= is_drained(listed) || self.written.as_ref().is_some_and(is_drained);
-        match (&self.written, &self.presence, listed.metadata.get(KEY_COPY)) {
-            (Some(written), ..) => {
-                self.known.get_or_insert_with(|| KnownValues(listed.clone())).confirm(written, listed);
-            }
-            // An earlier link wrote it, so any difference may be an edit. Only a drain on Muster is enforced.
-            (None, Presence::Registered(wanted), Some(owner)) => {
-                let wanted = copy_of(wanted, owner);
-                let assumed = || KnownValues(Instance { enabled: true, ..wanted.clone() });
-                self.known.get_or_insert_with(assumed).confirm(&wanted, listed);
-            }
-            (None, ..) => {}
+        }
+        self.written.take_if(|_| listed.copy.is_none());
+        self.overrides.take_if(|_| listed.real.is_some());
+        self.listed = listed;
+        self.settles = started;
+        self.read_at = started;
+        if self.shows_other_values() {
+            self.unconfirmed_since.get_or_insert(started);
+        } else {
+            self.unconfirmed_since = None;
+            self.repaired = None;
         }
     }
 
-    /// Returns whether nothing is left to do or to remember.
+    /// Returns whether Nacos lists the copy with other values than its provider has on Muster.
+    fn shows_other_values(&self) -> bool {
+        let (Presence::Registered(wanted), Some(copy)) = (&self.presence, &self.listed.copy) else {
+            return false;
+        };
+        copy.metadata.get(KEY_COPY).is_some_and(|owner| differ(copy, &copy_of(wanted, owner)))
+    }
+
+    /// Returns whether nothing is left to do.
     pub(super) fn is_unused(&self, now: Millis) -> bool {
         let is_absent = matches!(self.presence, Presence::Gone | Presence::Unknown);
-        let remembers_drain = self.was_drained && now.since(self.left) < DRAIN_MEMORY;
-        is_absent && !remembers_drain && self.listed.copy.is_none() && now >= self.settles
+        is_absent && self.listed.copy.is_none() && now >= self.settles
     }
 
     /// Returns whether Nacos lacks an instance that Muster has.
@@ -213,29 +218,26 @@ impl Slot {
         Some(provider)
     }
 
-    /// If Nacos shows other values than were written, returns the copy as written, as listed, and the
-    /// overrides that Nacos should have.
-    fn mismatch(&self) -> Option<(&Instance, &Instance, Instance)> {
-        let (written, listed) = self.written.as_ref().zip(self.listed.copy.as_ref())?;
-        let known = self.known.as_ref()?;
-        let is_read_back = self.settles >= self.read_back_at;
-        (is_read_back && differ(written, listed))
-            .then(|| (written, listed, known.overrides(written, listed, self.was_drained)))
+    /// Returns whether Nacos should be listing the copy with Muster's values by now, but was not seen to.
+    pub(super) fn is_overdue(&self, now: Millis) -> bool {
+        let has_copy = matches!(self.presence, Presence::Registered(_)) && !self.has_only_connection;
+        has_copy && self.unconfirmed_since.is_some_and(|since| now.since(since) >= CONFIRMATION_TIME)
     }
 
-    /// Returns whether leftovers in Nacos hide values of the copy.
-    pub(super) fn is_overridden(&self) -> bool {
-        self.mismatch()
-            .is_some_and(|(written, listed, overrides)| differ(&overlaid(written, overrides), listed))
+    /// Returns whether `write` ends a drain that an operator has made in Nacos.
+    pub(super) fn is_drain_undone_by(&self, write: &Write) -> bool {
+        matches!(write, Write::Repair(values) if !is_drained(values))
+            && self.listed.copy.as_ref().is_some_and(is_drained)
+            && !self.overrides.as_ref().is_some_and(is_drained)
     }
 
-    /// Returns whether an operator has changed the copy in Nacos.
-    pub(super) fn is_edited(&self) -> bool {
-        self.mismatch().is_some_and(|(written, _, overrides)| differ(&overlaid(written, overrides), written))
-    }
-
-    fn needs_repair(&self, now: Millis) -> bool {
-        self.is_overridden() && self.repaired.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)
+    /// Returns whether the operators' values in Nacos hide those of `wanted`.
+    fn needs_repair(&self, copy: &Instance, wanted: &Instance, now: Millis) -> bool {
+        let is_read_back = self.read_at >= self.read_back_at && self.written.as_ref() == Some(wanted);
+        // A registration would not show through the link's own overrides, so these change first.
+        let has_old_overrides = self.overrides.as_ref().is_some_and(|own| !has_same_share(own, wanted));
+        let may_try = self.repaired.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL);
+        may_try && differ(copy, wanted) && (is_read_back || has_old_overrides)
     }
 
     /// Returns whether the listed `copy` must be registered again.
@@ -261,7 +263,9 @@ impl Slot {
                 has_just_arrived || is_silent_in_nacos
             }
             (Presence::Registered(wanted), Some(copy), None) => {
-                self.is_outdated(copy, &copy_of(wanted, owner), now) || self.needs_repair(now)
+                let wanted = copy_of(wanted, owner);
+                let awaits_read_back = self.unconfirmed_since.is_some() && self.read_at < self.read_back_at;
+                awaits_read_back || self.is_outdated(copy, &wanted, now) || self.needs_repair(copy, &wanted, now)
             }
             // After a start of Muster, the provider of a copy may still reconnect.
             (Presence::Unknown, Some(_), None) | (_, None, _) => false,
@@ -294,7 +298,6 @@ impl Slot {
         self.failure = None;
         let Publishers { has_connection, has_http, http_updated } = publishers.unwrap_or_default();
         self.has_only_connection = has_connection && !has_http;
-        self.known.take_if(|_| has_connection);
         let has_copy = self.listed.copy.is_some() && !self.has_only_connection;
         let is_watched = has_copy || now.since(self.arrived) < HANDOVER_TIME;
         self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
@@ -331,23 +334,28 @@ impl Slot {
                 (!must_wait).then(|| Write::Remove(copy.clone()))
             }
             (Presence::Registered(wanted), Some(copy), _) => {
-                if wait_for_pause(&mut self.waiting_since, pause, now) {
-                    return None;
-                }
                 // The link sends no heartbeats for an unhealthy copy, so only its provider can revive it.
                 let was_revived =
                     copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
-                if was_revived && !wanted.healthy {
-                    return Some(Write::Release(Instance { healthy: true, ..wanted.clone() }));
+                let marked = copy_of(wanted, owner);
+                let write = if was_revived && !wanted.healthy {
+                    Write::Release(Instance { healthy: true, ..wanted.clone() })
+                } else if self.needs_repair(copy, &marked, now) {
+                    Write::Repair(Instance { metadata: BTreeMap::new(), ..marked })
+                } else if self.is_outdated(copy, &marked, now) {
+                    Write::Copy(marked)
+                } else {
+                    self.waiting_since = None;
+                    return None;
+                };
+                if wait_for_pause(&mut self.waiting_since, pause, now) {
+                    return None;
                 }
-                let wanted = copy_of(wanted, owner);
-                if self.is_outdated(copy, &wanted, now) {
-                    return Some(Write::Copy(wanted));
-                }
-                let (.., overrides) = self.mismatch().filter(|_| self.needs_repair(now))?;
                 // Set here, so that a repair that fails does not keep the copy from its heartbeats.
-                self.repaired = Some(now);
-                Some(Write::Repair(overrides))
+                if matches!(write, Write::Repair(_)) {
+                    self.repaired = Some(now);
+                }
+                Some(write)
             }
         }
     }
@@ -357,17 +365,17 @@ impl Slot {
         if !matches!(write, Write::Repair(_)) {
             self.renew_at = now + RENEWAL_INTERVAL;
         }
-        self.known.take_if(|_| matches!(write, Write::Remove(_) | Write::Release(_)));
         self.failure = None;
         match write {
             Write::Repair(overrides) => {
-                self.has_overrides = true;
-                self.listed.copy = self.written.as_ref().map(|written| overlaid(written, overrides));
-                self.learn_values();
+                self.read_back_at = now + LIST_LAG;
+                self.overrides = Some(overrides);
             }
             Write::Beat(_) if exists => return,
             Write::Copy(copy) => {
-                self.read_back_at = if self.has_overrides { now } else { now + READ_BACK_DELAY };
+                // A list that lags lacks a new copy altogether.
+                self.read_back_at = now + if self.listed.copy.is_some() { READ_BACK_DELAY } else { LIST_LAG };
+                self.unconfirmed_since.get_or_insert(now);
                 self.repaired = None;
                 self.listed = Listed { copy: Some(copy.clone()), real: None };
                 self.written = Some(copy);
@@ -436,16 +444,36 @@ mod tests {
         Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..copy(true) }))
     }
 
-    /// Lets Nacos list the copy with these values from `start` on, for 10 s.
-    /// Returns the repair that this causes.
-    fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Option<Write> {
+    /// Lets Nacos list the copy with these values for 10 s from `start`, and makes the inspections that are due.
+    /// Returns the writes with their seconds, until the first repair.
+    fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Vec<(u64, Option<Write>)> {
         let listed = listing(Instance { enabled, weight, ..copy(true) });
-        (start..start + 10).find_map(|second| {
+        let mut writes = Vec::new();
+        for second in start..start + 10 {
             let now = Millis::from_secs(second);
             slot.set_listed(listed.clone(), now);
-            slot.need(OWNER, now).filter(|need| *need == Need::Inspection)?;
-            inspect(slot, second, listed.clone(), http(1)).filter(|write| matches!(write, Write::Repair(_)))
-        })
+            if slot.need(OWNER, now) == Some(Need::Inspection)
+                && let write @ Some(_) = inspect(slot, second, listed.clone(), http(1))
+            {
+                let is_repair = matches!(write, Some(Write::Repair(_)));
+                writes.push((second, write));
+                if is_repair {
+                    break;
+                }
+            }
+        }
+        writes
+    }
+
+    fn rewrite(enabled: bool, weight: f64) -> Option<Write> {
+        Some(Write::Copy(Instance { enabled, weight, ..copy(true) }))
+    }
+
+    /// Returns a slot whose copy was registered at second 0.
+    fn copied() -> Slot {
+        let mut slot = slot(registered(true, 2.0), Listed::default());
+        inspect(&mut slot, 0, Listed::default(), NOBODY);
+        slot
     }
 
     fn registered(enabled: bool, weight: f64) -> Presence {
@@ -466,84 +494,55 @@ mod tests {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
         assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
         slot.set_listed(Listed::default(), Millis(400));
-        assert_eq!(slot.need(OWNER, Millis(29_999)), None, "a reading that lacks the write is ignored");
+        assert!(!slot.is_missing(), "a reading that lacks the write is ignored");
+        assert_eq!(inspect(&mut slot, 1, listing(copy(true)), http(1)), None);
+        assert_eq!(slot.need(OWNER, Millis(29_999)), None);
         assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(copy(true))));
         slot.record(Write::Beat(copy(true)), false, Millis(30_000));
         assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
     }
 
     #[test]
-    fn values_that_predate_the_copy_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
-        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
-        inspect(&mut slot, 0, Listed::default(), NOBODY);
-        let weighted = || listing(Instance { weight: 7.0, ..copy(true) });
-        slot.set_listed(weighted(), Millis(2_000));
-        assert!(!slot.is_overridden() && slot.need(OWNER, Millis(5_000)).is_none());
-        slot.set_listed(weighted(), Millis(5_000));
-        assert_eq!(inspect(&mut slot, 5, weighted(), http(1)), None);
-        assert_eq!(inspect(&mut slot, 6, weighted(), http(1)), repair(true, 2.0));
-        slot.set_listed(weighted(), Millis(8_000));
-        assert!(slot.is_edited() && !slot.is_overridden(), "it was set again");
-        assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))), "a repair is no heartbeat");
-    }
-
-    #[test]
-    fn drain_in_nacos_outlasts_other_changes_and_restarts() {
-        let mut first = slot(registered(true, 2.0), Listed::default());
-        inspect(&mut first, 0, Listed::default(), NOBODY);
-        assert_eq!(show(&mut first, 10, true, 2.0), None);
-        assert!(!first.is_edited());
-        assert_eq!(show(&mut first, 20, false, 2.0), None);
-        // Nacos has stored the weight along with the flag.
-        first.set_presence(registered(true, 5.0), Millis(30_000));
-        assert_eq!(show(&mut first, 30, false, 2.0), repair(false, 5.0));
-        first.set_listed(Listed::default(), Millis(50_000));
-        inspect(&mut first, 50, Listed::default(), NOBODY);
-        for mut slot in [first, slot(registered(true, 5.0), Listed::default())] {
-            assert_eq!(show(&mut slot, 60, false, 5.0), None);
-            assert!(slot.is_edited() && !slot.is_overridden());
+    fn values_of_operators_in_nacos_are_replaced_whenever_they_were_set() {
+        for (enabled, weight, is_drain) in [(false, 2.0, true), (true, 0.0, true), (true, 7.0, false)] {
+            let mut slot = copied();
+            slot.set_listed(listing(Instance { enabled, weight, ..copy(true) }), Millis(1_000));
+            assert_eq!(slot.is_drain_undone_by(&repair(true, 2.0).unwrap()), is_drain);
+            assert_eq!(show(&mut slot, 1, enabled, weight), [(2, repair(true, 2.0))]);
+            assert_eq!(show(&mut slot, 3, true, 2.0), []);
+            assert_eq!(show(&mut slot, 15, enabled, weight), [(15, repair(true, 2.0))]);
         }
     }
 
     #[test]
-    fn change_on_muster_replaces_a_value_that_both_sides_had() {
-        let mut slot = slot(registered(false, 2.0), Listed::default());
-        assert_eq!(show(&mut slot, 0, true, 2.0), repair(false, 2.0));
-        assert_eq!(show(&mut slot, 10, false, 2.0), None);
-        slot.set_presence(registered(true, 2.0), Millis(20_000));
-        assert_eq!(show(&mut slot, 20, false, 2.0), repair(true, 2.0));
+    fn adopted_copy_gets_musters_values() {
+        let mut slot = slot(registered(true, 2.0), Listed::default());
+        assert_eq!(show(&mut slot, 0, false, 2.0), [(1, rewrite(true, 2.0)), (3, repair(true, 2.0))]);
     }
 
     #[test]
-    fn new_copy_ends_a_drain_in_nacos_only_if_its_provider_was_drained_on_muster() {
-        for (enabled, weight) in [(false, 2.0), (true, 0.0)] {
-            for (before, expected) in
-                [(registered(true, 2.0), None), (registered(enabled, weight), repair(true, 2.0))]
-            {
-                let mut slot = slot(before, Listed::default());
-                inspect(&mut slot, 0, Listed::default(), NOBODY);
-                assert_eq!(show(&mut slot, 1, enabled, weight), None);
-                slot.set_presence(Presence::Gone, Millis(15_000));
-                slot.record(Write::Remove(copy(true)), true, Millis(15_000));
-                assert_eq!(slot.is_unused(Millis(19_000)), expected.is_none());
-                slot.set_presence(registered(true, 2.0), Millis(20_000));
-                inspect(&mut slot, 20, Listed::default(), NOBODY);
-                assert_eq!(show(&mut slot, 21, enabled, weight), expected);
-                assert_eq!(show(&mut slot, 40, enabled, weight), None);
-                assert!(slot.is_edited());
-            }
-        }
+    fn change_on_muster_replaces_overrides_at_once_if_they_are_known() {
+        let mut slot = copied();
+        assert_eq!(show(&mut slot, 1, true, 2.0), []);
+        slot.set_presence(registered(false, 2.0), Millis(20_000));
+        assert_eq!(show(&mut slot, 20, true, 2.0), [(21, rewrite(false, 2.0)), (23, repair(false, 2.0))]);
+        assert_eq!(show(&mut slot, 24, false, 2.0), []);
+        slot.set_presence(registered(true, 2.0), Millis(40_000));
+        assert!(!slot.is_drain_undone_by(&repair(true, 2.0).unwrap()), "the drain was Muster's");
+        assert_eq!(show(&mut slot, 40, false, 2.0), [(40, repair(true, 2.0))]);
+        assert_eq!(show(&mut slot, 41, true, 2.0), [(41, rewrite(true, 2.0))]);
     }
 
     #[test]
-    fn repair_keeps_only_the_metadata_that_was_added_later() {
-        let with = |keys: &[&str]| {
-            let mut listed = copy(true);
-            listed.metadata.extend(keys.iter().map(|key| ((*key).to_owned(), "1".to_owned())));
-            listed
-        };
-        let overrides = KnownValues(with(&["old"])).overrides(&copy(true), &with(&["old", "new"]), false);
-        assert_eq!(Vec::from_iter(overrides.metadata.into_keys()), ["new"]);
+    fn repair_without_effect_is_overdue_and_leaves_time_for_heartbeats() {
+        let mut slot = copied();
+        assert_eq!(show(&mut slot, 1, false, 2.0), [(2, repair(true, 2.0))]);
+        assert_eq!(show(&mut slot, 3, false, 2.0), []);
+        assert!(slot.is_overdue(Millis(13_000)));
+        assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))));
+        assert_eq!(show(&mut slot, 32, false, 2.0), [(32, repair(true, 2.0))]);
+        assert_eq!(show(&mut slot, 33, true, 2.0), []);
+        assert!(!slot.is_overdue(Millis(43_000)));
     }
 
     #[test]

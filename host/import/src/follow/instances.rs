@@ -2,7 +2,7 @@
 
 use super::{Follower, Lane, Stop};
 use crate::bases::ServiceBases;
-use crate::copies::{Address, Copies, Inspection, Need, Write};
+use crate::copies::{Address, Copies, Inspection, Need, Write, describe};
 use crate::source::{Instance, ServiceCache, ServiceName};
 use futures_util::{StreamExt, stream};
 use muster_api::import::ListRegistrations;
@@ -75,7 +75,7 @@ impl Follower<'_> {
             sleep(STEP_PAUSE).await;
         }
         let copies = link.copies.borrow();
-        copies.failures().into_iter().for_each(|failure| self.leave_out(Lane::Services, failure));
+        copies.failures(link.now()).into_iter().for_each(|failure| self.leave_out(Lane::Services, failure));
         copies.differences().into_iter().for_each(|item| self.list_difference(Lane::Services, item));
         match &*link.reading.borrow() {
             Some(Err(reason)) => Err(Failure::failed(reason)),
@@ -188,6 +188,12 @@ impl Follower<'_> {
             Write::Remove(copy) => self.source.deregister(copy).await.map(|()| true),
             Write::Beat(copy) => self.source.beat(copy).await,
         };
+        if exists.is_ok() && link.copies.borrow().is_drain_undone_by(service, address, &write) {
+            self.count_change(&format!(
+                "undid the drain of {} in Nacos: it is registered on Muster, so drain it there",
+                describe(service, address)
+            ));
+        }
         let outcome = exists.map(|exists| (write, exists)).map_err(|error| error.to_string());
         link.copies.borrow_mut().record(service, address, outcome, link.now());
     }
