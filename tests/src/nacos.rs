@@ -17,7 +17,8 @@ pub const PASSWORD: &str = "orchard-lantern-41";
 pub const PASSWORD_HASH: &str = "$2a$04$MusterMockNacosSalt01udVfMCDVkAJmzqHWIpx84W.DbHzdrkK.";
 
 /// The ids and bodies of responses that the recordings lack.
-const UNRECORDED: [(&str, &str); 2] = [
+const UNRECORDED: [(&str, &str); 3] = [
+    ("no-connections", "{}"),
     ("empty-page", r#"{"totalCount":0,"pageNumber":1,"pagesAvailable":0,"pageItems":[]}"#),
     ("switches", r#"{"healthCheckEnabled":true}"#),
 ];
@@ -37,6 +38,7 @@ const ROUTES_2: &[Route] = &[
     ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=public&pageNo=1", "empty-page"),
     ("/v1/cs/configs", "search=blur&dataId=&group=&tenant=*&pageNo=1", "v1.config.search.accurate"),
     ("/v1/ns/operator/switches", "", "switches"),
+    ("/v2/core/loader/current", "", "no-connections"),
     ("/v1/cs/configs", "show=all&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.show-all"),
     ("/v1/cs/configs", "show=all", "v1.config.show-all.missing"),
     ("/v1/cs/configs", "beta=true&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.beta.query"),
@@ -61,6 +63,7 @@ const ROUTES_2: &[Route] = &[
 const ROUTES_3: &[Route] = &[
     ("/v3/admin/core/namespace/list", "", "v3.admin.namespace.list"),
     ("/v3/admin/ns/ops/switches", "", "switches"),
+    ("/v3/admin/core/loader/current", "", "no-connections"),
     ("/v3/auth/user/list", "pageNo=1", "user.list"),
     ("/v3/auth/role/list", "pageNo=1", "role.list"),
     ("/v3/auth/permission/list", "pageNo=1", "permission.list"),

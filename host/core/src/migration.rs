@@ -83,6 +83,9 @@ pub struct Migration {
 pub struct LinkFindings {
     /// The number of ephemeral instances whose providers are registered in Nacos.
     pub seeds: usize,
+    /// The number of gRPC connections to Nacos. Absent if it is not known; it is read only without providers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<usize>,
     /// The first 100 items that are not copied or differ, other than conflicts.
     pub differences: Vec<String>,
 }
@@ -342,7 +345,7 @@ mod tests {
         let service = ServiceKey::new("public", "G", "web");
         let item = "instance 127.0.0.1:80 of public/G/web is not copied to Nacos: HTTP 500";
         for (count, expected) in [(0, [false, false]), (1, [true, false]), (100, [true, true])] {
-            let findings = LinkFindings { seeds: 0, differences: vec![item.to_owned(); count] };
+            let findings = LinkFindings { differences: vec![item.to_owned(); count], ..LinkFindings::default() };
             let addresses = ["127.0.0.1:80", "127.0.0.1:8"];
             assert_eq!(addresses.map(|address| findings.may_lack_copy(&service, address)), expected);
         }

@@ -53,8 +53,8 @@ pub enum Command {
     },
     /// Make configurations writable on this side, and let the other follow
     ///
-    /// Muster refuses writes until the link has copied the last change. The link refuses the switch while a
-    /// configuration differs or has a beta release.
+    /// Muster refuses writes until the link has copied the last change. The link reads all beta releases, and
+    /// refuses the switch while a configuration has one, or differs.
     Switch {
         /// The side that becomes writable
         #[arg(value_enum)]
@@ -88,13 +88,16 @@ pub enum Command {
     },
     /// End the migration: Muster is writable, and the link exits
     ///
-    /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If
-    /// Nacos is writable, it switches to Muster first. It then waits until the link has compared both sides
-    /// once more.
+    /// It is refused while Nacos has providers or gRPC connections, there are conflicts, or the link is
+    /// behind. If Nacos is writable, it switches to Muster first. It then waits until the link has compared
+    /// both sides once more.
     End {
         /// End at once, without these checks
         #[arg(long)]
         force: bool,
+        /// End although clients are connected to Nacos. They lose Muster's providers within 2 minutes
+        #[arg(long)]
+        allow_connections: bool,
         /// Give up if the switch or the last comparison takes longer
         #[arg(
             long,
@@ -117,7 +120,9 @@ pub fn run(command: &Command) -> Result<u8, Failure> {
                 switch(server, (*side).into(), *force, *timeout).await
             }
             Command::Overwrite { names, server, .. } => overwrite(server, names).await,
-            Command::End { force, timeout, server } => end(server, *force, *timeout).await,
+            Command::End { force, allow_connections, timeout, server } => {
+                end(server, *force, *allow_connections, *timeout).await
+            }
         }
     });
     result.map(|()| exit::OK)
@@ -179,6 +184,8 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
     let seeds =
         findings.as_ref().map_or_else(|| "not known".to_owned(), |findings| findings.seeds.to_string());
     lines.push(format!("Providers in Nacos: {seeds}"));
+    let connections = findings.and_then(|findings| findings.connections).filter(|count| *count > 0);
+    lines.extend(connections.map(|count| format!("gRPC connections to Nacos: {count}")));
     lines.extend(differences);
     if report.conflict_count > 0 {
         lines.push(format!(
@@ -374,31 +381,42 @@ pub async fn ensure_link_copies(
     )))
 }
 
+/// Returns the number of gRPC connections to Nacos, if the link has reported it.
+fn connections(migration: &Migration) -> Option<usize> {
+    migration.findings.as_ref()?.connections
+}
+
 /// Returns why clients could lose something if the migration ended now.
-fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
+fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connections: bool) -> Vec<String> {
     let link = link_fault(migration, summary);
     let seeds = match migration.findings.as_ref().map(|findings| findings.seeds) {
         None => Some("the link has not reported whether providers are registered in Nacos".to_owned()),
         Some(0) => None,
         Some(seeds) => Some(format!("providers in Nacos: {seeds}; `muster import URL --clients` lists them")),
     };
+    let connections = connections(migration).filter(|count| *count > 0 && !allow_connections).map(|count| {
+        format!(
+            "gRPC connections to Nacos: {count}; `muster import URL --clients` lists them, and \
+             --allow-connections accepts them"
+        )
+    });
     let conflicts = (summary.conflicts > 0)
         .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
     // The number of providers may be too low then.
     let mut differences = migration.findings.iter().flat_map(|findings| &findings.differences);
     let unreadable =
         differences.find(|item| item.starts_with(UNREADABLE)).map(|item| escape::line(item).to_string());
-    [link, unreadable, seeds, conflicts].into_iter().flatten().collect()
+    [link, unreadable, seeds, connections, conflicts].into_iter().flatten().collect()
 }
 
 /// Makes Muster writable, and returns the state after a round of the link that began since.
 /// Fails at any obstacle.
-async fn prepare_end(server: &NodeClient, timeout: Duration) -> Result<Migration, Failure> {
+async fn prepare_end(server: &NodeClient, allow_connections: bool, timeout: Duration) -> Result<Migration, Failure> {
     let mut started = Instant::now();
     loop {
         let waited = started.elapsed();
         let (migration, summary) = current(server).await?;
-        let mut obstacles = obstacles(&migration, &summary);
+        let mut obstacles = obstacles(&migration, &summary, allow_connections);
         obstacles.extend((waited > timeout).then(|| "the link did not complete a round in time".to_owned()));
         if !obstacles.is_empty() {
             return Err(Failure::Failed(format!(
@@ -416,14 +434,20 @@ async fn prepare_end(server: &NodeClient, timeout: Duration) -> Result<Migration
     }
 }
 
-async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), Failure> {
+async fn end(server: &NodeClient, force: bool, allow_connections: bool, timeout: Duration) -> Result<(), Failure> {
     let Some((migration, _)) = read(server).await? else {
         print_line("No migration is in progress.");
         return Ok(());
     };
-    let migration = if force { migration } else { prepare_end(server, timeout).await? };
+    let migration = if force { migration } else { prepare_end(server, allow_connections, timeout).await? };
     change(server, MigrationChange::End {}).await?;
     print_line("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
+    if !force && !allow_connections && connections(&migration).is_none() {
+        warn(
+            "it is not known whether clients are still connected to Nacos. They lose Muster's providers \
+             within 2 minutes, unless the link runs again. `muster import URL --clients` lists them",
+        );
+    }
     differences(&migration).iter().for_each(|line| print_line(&escape::line(line)));
     Ok(())
 }

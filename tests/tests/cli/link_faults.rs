@@ -243,3 +243,22 @@ fn a_copy_gets_musters_values_or_the_command_fails() {
     nacos.put(DRAIN).ok();
     prints(&node, 1, "instance enable web 127.0.0.1:1", "the link cannot copy 127.0.0.1:1 of web");
 }
+
+#[test]
+fn the_end_waits_for_the_connections_of_every_server_and_warns_if_they_are_unknown() {
+    const CONNECTIONS: &str = "/v3/admin/core/loader/current";
+    let nacos = start_node();
+    let node = start_node();
+    let servers = [(); 2].map(|()| server_of(&nacos));
+    let _consumer = Grpc::connect(nacos.grpc()).set_up(SETUP);
+    servers[0].respond(CONNECTIONS, 200, "{}");
+    let mut first = link(&node, &servers, "caught up");
+    wait_for_status(&node, "gRPC connections to Nacos: 1", true);
+    prints(&node, 1, "migration end", "gRPC connections to Nacos: 1");
+    exits(&node, 0, "migration end --allow-connections");
+    first.wait(DEADLINE);
+
+    servers[1].respond(CONNECTIONS, 500, "broken");
+    let _second = link(&node, &servers, "caught up");
+    prints(&node, 0, "migration end", "it is not known whether clients are still connected");
+}

@@ -8,6 +8,7 @@
 
 mod accounts;
 mod configs;
+mod connections;
 mod instances;
 mod leftovers;
 mod refill;

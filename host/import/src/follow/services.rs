@@ -1,5 +1,6 @@
 //! Copies changed services from the source, with their ephemeral instances.
 
+use super::connections::ConnectionCounter;
 use super::instances::InstanceLink;
 use super::refill::Refill;
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
@@ -34,6 +35,7 @@ struct ServiceLane {
     seeder: Seeder,
     cache: ServiceCache,
     refill: Refill,
+    connections: ConnectionCounter,
     /// The number of rounds that have succeeded.
     rounds: usize,
 }
@@ -49,6 +51,7 @@ impl Follower<'_> {
             seeder: Seeder::new(self.is_two_way, self.interval),
             cache: ServiceCache::default(),
             refill: Refill::new(refill_time, self.follows_outage),
+            connections: ConnectionCounter::new(self.source.options()),
             rounds: 0,
         };
         let link = (self.is_two_way && self.source.has_naming())
@@ -133,9 +136,14 @@ impl Follower<'_> {
     async fn copy_services(&self, lane: &mut ServiceLane, link: Option<&InstanceLink>) -> Result<(), Stop> {
         let source = self.read_services(lane, link).await?;
         let instances = source.0.values().flat_map(|(_, instances)| instances);
-        self.status.borrow_mut().seeds = instances.filter(|instance| instance.ephemeral).count();
+        let providers = instances.filter(|instance| instance.ephemeral).count();
         // A member that cannot take the instances must not hold up the durable data.
         let seeded = lane.seeder.send(self.server, &source).await;
+        // The listing is large, and matters only for the end of a migration.
+        let is_ending = self.lease.is_some() && providers == 0;
+        let connections = if is_ending { lane.connections.count().await } else { None };
+        self.status.borrow_mut().seeds = providers;
+        self.status.borrow_mut().connections = connections;
         let listed = source.durable(&mut Report::default());
         // Without bases, whatever differs may have been changed on Muster.
         let bases = lane.bases.get_or_insert_with(|| listed.clone());

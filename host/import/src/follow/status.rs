@@ -52,6 +52,8 @@ pub(crate) struct FollowStatus {
     pub(super) conflicts: usize,
     /// The number of ephemeral instances in the source.
     pub(super) seeds: usize,
+    /// The number of its gRPC connections, if it is known.
+    pub(super) connections: Option<usize>,
     /// The changes that were copied since the last announcement.
     pub(super) changes: u64,
     /// The items that only Muster has, and that were named since the last announcement.
@@ -88,6 +90,7 @@ impl FollowStatus {
             lanes: std::array::from_fn(lane),
             conflicts: 0,
             seeds: 0,
+            connections: None,
             changes: 0,
             leftovers: 0,
             warnings: BTreeMap::new(),
@@ -172,7 +175,7 @@ impl FollowStatus {
         // Commands look for these two kinds, so they must not be cut off.
         items.sort_by_key(|item| (!item.starts_with(UNREADABLE), !item.contains(LinkFindings::COPY_FAILED)));
         let differences = items.into_iter().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
-        Some((started, LinkFindings { seeds: self.seeds, differences }))
+        Some((started, LinkFindings { seeds: self.seeds, connections: self.connections, differences }))
     }
 
     /// Describes what is left out, except what the plan lists and a flag accepts.

@@ -54,7 +54,7 @@ pub struct ServerOptions {
 
 /// A client of a running server.
 #[derive(Clone)]
-pub struct Server(Arc<Api>);
+pub struct Server(Arc<Api>, Arc<ServerOptions>);
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -110,7 +110,7 @@ impl Server {
     ) -> Result<Self, Error> {
         let ServerOptions { urls, login, ca, cert } = options;
         let session = Session::new(urls, position, login.clone(), ca.as_deref(), cert.as_deref())?;
-        let server = Self(Arc::new(Api::connect(session).await?));
+        let server = Self(Arc::new(Api::connect(session).await?), Arc::new(options.clone()));
         if must_be_ready {
             server.ensure_ready().await?;
         }
@@ -127,6 +127,11 @@ impl Server {
             Err(_) if self.0.lists_any_services().await => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the options that it was connected with.
+    pub fn options(&self) -> &ServerOptions {
+        &self.1
     }
 
     /// Returns the position of the URL that gets the requests.
