@@ -367,6 +367,16 @@ fn idle_rounds_read_one_configuration_each() {
 }
 
 #[test]
+fn a_switch_finds_a_beta_release_that_no_round_has_read() {
+    let nacos = mock(100);
+    let node = Node::start();
+    let _link = link(&node, &format!("{} --skip-users --follow --two-way", mock_source(&node, &nacos)));
+    let beta = json!({"code": 200, "data": {"content": "2", "betaIps": "127.0.0.9"}});
+    nacos.respond("/v1/cs/configs?beta=true&dataId=c99", 200, &beta.to_string());
+    muster(&node, 1, "migration switch muster", "public/G/c99 has a beta release");
+}
+
+#[test]
 fn a_write_that_nacos_2_does_not_store_is_left_out() {
     let (nacos, node) = (mock(1), Node::start());
     nacos.accept_writes("/v1/cs/configs");

@@ -2,6 +2,7 @@
 //!
 //! A round lists all configurations, which shows changed contents.
 //! Beta releases and metadata take a request or two per configuration, so only a few are read in each round.
+//! A round that completes a switch reads all beta releases.
 
 use super::accounts::Accounts;
 use super::two_way::ConfigLink;
@@ -10,6 +11,7 @@ use crate::digests::{Listing, TargetDigests, list_source};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::source::{Error, Notice, NoticeKind, Record};
 use crate::target::{Batcher, Mode};
+use futures_util::{StreamExt, stream};
 use muster_command::Failure;
 use muster_core::Millis;
 use muster_core::config::{BETA, ConfigKey, Md5};
@@ -25,6 +27,8 @@ use tokio::time::{Instant, sleep};
 const DETAIL_CYCLE: usize = 300;
 /// Maximum number of unchanged configurations per round, and of those with a beta release.
 const MAX_ROUTINE_READS: usize = 8;
+/// Number of concurrent requests for beta releases before a switch.
+const BETA_CONCURRENCY: usize = 8;
 /// Number of configurations whose contents are held in memory together.
 const READ_BATCH_SIZE: usize = 32;
 /// The pause after a listing lasts at least this many times as long, which bounds the load on a large source.
@@ -96,6 +100,10 @@ impl Follower<'_> {
         }
         let link = link.as_deref();
         keys.extend(lane.routine_reads(&listing));
+        if let Some(link) = link.filter(|link| link.is_switching) {
+            let valid = listing.keys().filter(|key| !link.has_invalid_name(key));
+            keys.extend(self.accept(self.find_betas(valid.cloned().collect()).await).await?);
+        }
         keys.retain(|key| !link.is_some_and(|link| link.has_invalid_name(key)));
         for keys in Vec::from_iter(keys).chunks(READ_BATCH_SIZE) {
             let read = self.read_configs(lane, keys, &listing, link).await;
@@ -117,6 +125,17 @@ impl Follower<'_> {
             lane.has_named_leftovers = true;
         }
         Ok(())
+    }
+
+    /// Returns those of `keys` that have a beta release in the source.
+    async fn find_betas(&self, keys: Vec<ConfigKey>) -> Result<Vec<ConfigKey>, Error> {
+        let read = async |key: ConfigKey| (is_gone(self.source.beta(&key).await), key);
+        let mut reads = stream::iter(keys).map(read).buffer_unordered(BETA_CONCURRENCY);
+        let mut found = Vec::new();
+        while let Some((is_absent, key)) = reads.next().await {
+            found.extend((!is_absent?).then_some(key));
+        }
+        Ok(found)
     }
 
     async fn write(
