@@ -345,7 +345,8 @@ mod tests {
         let service = ServiceKey::new("public", "G", "web");
         let item = "instance 127.0.0.1:80 of public/G/web is not copied to Nacos: HTTP 500";
         for (count, expected) in [(0, [false, false]), (1, [true, false]), (100, [true, true])] {
-            let findings = LinkFindings { differences: vec![item.to_owned(); count], ..LinkFindings::default() };
+            let findings =
+                LinkFindings { differences: vec![item.to_owned(); count], ..LinkFindings::default() };
             let addresses = ["127.0.0.1:80", "127.0.0.1:8"];
             assert_eq!(addresses.map(|address| findings.may_lack_copy(&service, address)), expected);
         }

@@ -85,6 +85,13 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         compare_switches(server, &arguments.server, &mut plan.report).await.map_err(unwritten)?;
     }
     if let (Some(link), Source::Server(server), Some(guard)) = (&link, &source, &guard) {
+        if has_first_copy && selection.history_since.is_none() {
+            plan.report.notes.push(
+                "history is not copied, so Muster cannot roll back to a version from before the migration: \
+                 pass --history DAYS"
+                    .into(),
+            );
+        }
         let sides = (&arguments.server, server);
         digests::plan(sides, &selection, link, arguments.copy_secrets, &mut plan.report)
             .await

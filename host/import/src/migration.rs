@@ -411,7 +411,11 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connection
 
 /// Makes Muster writable, and returns the state after a round of the link that began since.
 /// Fails at any obstacle.
-async fn prepare_end(server: &NodeClient, allow_connections: bool, timeout: Duration) -> Result<Migration, Failure> {
+async fn prepare_end(
+    server: &NodeClient,
+    allow_connections: bool,
+    timeout: Duration,
+) -> Result<Migration, Failure> {
     let mut started = Instant::now();
     loop {
         let waited = started.elapsed();
@@ -434,7 +438,12 @@ async fn prepare_end(server: &NodeClient, allow_connections: bool, timeout: Dura
     }
 }
 
-async fn end(server: &NodeClient, force: bool, allow_connections: bool, timeout: Duration) -> Result<(), Failure> {
+async fn end(
+    server: &NodeClient,
+    force: bool,
+    allow_connections: bool,
+    timeout: Duration,
+) -> Result<(), Failure> {
     let Some((migration, _)) = read(server).await? else {
         print_line("No migration is in progress.");
         return Ok(());

@@ -4,7 +4,7 @@ use super::DEADLINE;
 use super::import::{count, import, import_json, start};
 use muster_tests::cli::muster_at;
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{UserSession, cli, run_cli, start_with_auth};
+use muster_tests::login::{UserSession, bootstrap_admin, cli, run_cli, start_with_auth};
 use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD, PASSWORD_HASH};
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, wait_for_line};
@@ -514,6 +514,20 @@ fn a_role_without_users_follows_nacos_unless_it_has_permissions_of_its_own() {
     serve_accounts(&nacos, &[("dev2", "developers")], &grants[..1]);
     wait_for_roles(&node, "dev2", true);
     assert!(role(&node, "list").contains("first:*:*"));
+}
+
+#[test]
+fn an_administrator_with_another_password_is_listed_without_a_warning() {
+    let nacos = mock(0);
+    let node = Node::with(Config::new().text("access", "administration", "open"));
+    bootstrap_admin(&node);
+    serve_accounts(&nacos, &[("nacos", "ROLE_ADMIN")], &[]);
+    let source = mock_source(&node, &nacos);
+    let link = link(&node, &format!("{source} --follow --two-way --interval 100ms --on-conflict skip"));
+    assert!(link.log.text().contains("pass --history DAYS"), "{}", link.log.text());
+    muster(&node, 0, "migration status", "user nacos is not copied");
+    let (_, status) = try_muster(&node, "status");
+    assert!(status.contains("the link is running") && !status.contains("items that differ"), "{status}");
 }
 
 #[test]

@@ -265,7 +265,9 @@ impl Slot {
             (Presence::Registered(wanted), Some(copy), None) => {
                 let wanted = copy_of(wanted, owner);
                 let awaits_read_back = self.unconfirmed_since.is_some() && self.read_at < self.read_back_at;
-                awaits_read_back || self.is_outdated(copy, &wanted, now) || self.needs_repair(copy, &wanted, now)
+                awaits_read_back
+                    || self.is_outdated(copy, &wanted, now)
+                    || self.needs_repair(copy, &wanted, now)
             }
             // After a start of Muster, the provider of a copy may still reconnect.
             (Presence::Unknown, Some(_), None) | (_, None, _) => false,

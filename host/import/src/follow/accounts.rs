@@ -1,5 +1,6 @@
 //! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
 
+use super::status::Gap;
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop};
 use crate::entry::{Entry, EntryId, Item, Seen};
 use crate::plan::lacks_holder;
@@ -12,6 +13,8 @@ use muster_core::import::{ImportResult, ImportStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOT_FOLLOWED: &str = "accounts do not follow Nacos while Muster is the writable side";
+/// The administrator of Nacos. Muster's usually has the same name, and a password of its own.
+const ADMINISTRATOR: &str = "nacos";
 
 /// The state of the copy.
 #[derive(Default)]
@@ -25,6 +28,7 @@ pub(super) struct Accounts {
 struct Found {
     left_out: Vec<String>,
     differences: Vec<String>,
+    other_administrator: Option<String>,
 }
 
 impl Accounts {
@@ -51,6 +55,9 @@ impl Follower<'_> {
         }
         found.left_out.into_iter().for_each(|item| self.leave_out(Lane::Configs, item));
         found.differences.into_iter().for_each(|item| self.list_difference(Lane::Configs, item));
+        if let Some(item) = found.other_administrator {
+            self.status.borrow_mut().add(Lane::Configs, item, Gap::Expected);
+        }
         Ok(())
     }
 
@@ -80,7 +87,7 @@ impl Follower<'_> {
         // Without bases, whatever Muster lacks may have been removed there.
         let missing = compared.iter().filter(|(_, result)| result.status == ImportStatus::New);
         let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
-        let mut found = Found { left_out, differences: Vec::new() };
+        let mut found = Found { left_out, ..Found::default() };
         let mut equal = BTreeMap::new();
         for (entry, result) in compared {
             if lacks_holder(&entry.id, &equal).is_some() {
@@ -151,7 +158,12 @@ impl Follower<'_> {
         }
         if result.status == ImportStatus::Conflicting {
             let state = if is_deletion { state } else { "is not copied" };
-            found.differences.push(format!("{label} {state}: {}", reason(&result)));
+            let item = format!("{label} {state}: {}", reason(&result));
+            if matches!(&entry.id, EntryId::User(name) if name == ADMINISTRATOR) && !is_deletion {
+                found.other_administrator = Some(item);
+            } else {
+                found.differences.push(item);
+            }
             return Ok(false);
         }
         found.left_out.extend(self.report_change(&label, &result, is_deletion));

@@ -30,6 +30,8 @@ pub(super) enum Gap {
     LeftOut,
     /// The rules keep it as it is.
     Difference,
+    /// It differs in most migrations, so it is listed but not counted. A lasting warning would hide new ones.
+    Expected,
 }
 
 struct LaneStatus {
@@ -171,7 +173,7 @@ impl FollowStatus {
             report.left_out = all().count();
         });
         let started = self.lanes[0].completed.min(self.lanes[1].completed)?;
-        let mut items: Vec<_> = all().collect();
+        let mut items: Vec<_> = all().chain(self.items(Gap::Expected)).collect();
         // Commands look for these two kinds, so they must not be cut off.
         items.sort_by_key(|item| (!item.starts_with(UNREADABLE), !item.contains(LinkFindings::COPY_FAILED)));
         let differences = items.into_iter().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();

@@ -231,7 +231,11 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::RecordItems(Box::new(ItemRecord {
             holder: Some("link".into()),
             bases: [("user ann".into(), Some("copied".into()))].into(),
-            findings: Some(LinkFindings { seeds: 1, connections: None, differences: vec!["user bob differs".into()] }),
+            findings: Some(LinkFindings {
+                seeds: 1,
+                connections: None,
+                differences: vec!["user bob differs".into()],
+            }),
         })),
         Command::ImportInstance {
             service: orders(),

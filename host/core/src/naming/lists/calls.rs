@@ -149,7 +149,9 @@ impl<'a> Passes<'a> {
         let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
         // Copies are not probed and may be just as broken, so a few must not get the calls of many.
         let has_enough_copies = has_lapsed(failing) && passes.copies >= passes.lapsed.max(1);
-        has_enough_copies || (is_newcomer && passes.has_current) || check.failed.iter().any(|one| passes.revisions.contains(one))
+        has_enough_copies
+            || (is_newcomer && passes.has_current)
+            || check.failed.iter().any(|one| passes.revisions.contains(one))
     }
 
     fn spare(&self, failing: &Instance) -> bool {

@@ -87,6 +87,12 @@ impl Naming {
         let is_omitted = |one: &DecidedInstance<'_>| {
             one.calls.exclusion() == Some(ExclusionStep::Failing) || snapshot.is_held_back(one.instance)
         };
-        snapshot.decide(&query).instances.into_iter().filter(is_omitted).map(|one| one.instance.sort_key()).collect()
+        snapshot
+            .decide(&query)
+            .instances
+            .into_iter()
+            .filter(is_omitted)
+            .map(|one| one.instance.sort_key())
+            .collect()
     }
 }
