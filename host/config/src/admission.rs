@@ -390,7 +390,7 @@ impl ConfigService {
         };
         let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
         let mode = self.rules().syntax.resolve(key);
-        let kind = metadata.kind.or_else(current_kind).unwrap_or_default();
+        let kind = syntax::format_of(key.data_id(), metadata.kind.or_else(current_kind).unwrap_or_default());
         verdict.kind = kind;
         if metadata.encrypted_key.is_empty() && (mode != SyntaxCheck::Off || run != Run::Real) {
             verdict.syntax_error = self.find_syntax_error(kind, content).await?;

@@ -112,6 +112,30 @@ fn an_export_applies_unchanged_and_an_edit_makes_one_record() {
 }
 
 #[test]
+fn a_wrong_type_hides_no_syntax_error_and_correcting_it_is_a_change() {
+    let mut node = Node::start();
+    publish(&node.http(), "G/a.yaml", "a: [", "&type=text");
+    node.stop();
+    node.start_again_with(Config::new().text("config", "syntax", "refuse"));
+    assert_eq!(state(&node, "G/a.yaml")["content"], "a: [");
+    let (succeeded, output) = super::config::config(&node, &["check", "--all"]);
+    assert!(!succeeded && output.contains("1 with errors"), "{output}");
+
+    let checkout = Checkout::new(&[("G/a.yaml", "b: [")]);
+    checkout.apply(&node, &["--dry-run"], 1, &["G/a.yaml:1:", "nothing was changed"]);
+    checkout.write("G/a.yaml", "a: 1");
+    checkout.apply(&node, &[], 0, &["1 change made"]);
+    checkout.apply(&node, &[], 0, &["no changes"]);
+    assert_eq!(state(&node, "G/a.yaml")["versions"][0]["type"], "text");
+
+    checkout.write(".metadata.yml", "metadata:\n- dataId: a.yaml\n  group: G\n  type: yaml\n");
+    let output = checkout.apply(&node, &[], 0, &["the type changes from text to yaml", "1 change made"]);
+    assert!(!output.contains("line endings"), "{output}");
+    assert_eq!(state(&node, "G/a.yaml")["versions"][0]["type"], "yaml");
+    checkout.apply(&node, &[], 0, &["no changes"]);
+}
+
+#[test]
 fn one_refused_file_prevents_all_writes() {
     let node = Node::with(Config::new().text("config", "syntax", "refuse"));
     let checkout =

@@ -403,6 +403,20 @@ fn syntax_errors_are_reported_with_their_position() {
 }
 
 #[test]
+fn the_extension_selects_the_syntax_and_otherwise_the_type() {
+    let strict = Node::with(Config::new().text("config", "syntax", "refuse"));
+    let publish = |fields: &str| strict.send(&Request::new("POST", V1).form(format!("group=G&{fields}")));
+    for (data_id, format) in [("a.yml", "yaml"), ("a.JSON", "json"), ("a.xml", "xml"), ("a.toml", "toml")] {
+        for extra in ["", "&type=text", "&type=yml", "&type=YAML", "&type=properties", "&type=text&tag=a"] {
+            publish(&format!("dataId={data_id}&content=%5B{extra}")).has(400, &format!("not valid {format}"));
+        }
+    }
+    publish("dataId=a.txt&type=json&content=%5B").has(400, "not valid json");
+    publish("dataId=a.txt&content=%5B").is(200, "true");
+    publish("dataId=a.properties&type=json&content=%5B").is(200, "true");
+}
+
+#[test]
 fn labels_select_a_beta_release_and_explain_shows_it() {
     let id = name("app");
     publish(&id, "for all", "");

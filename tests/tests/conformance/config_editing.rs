@@ -111,8 +111,8 @@ fn a_check_locates_the_error_and_publishes_nothing() {
     let result = check("a: 1\nb:\n  c: 1\n  c: 2\n", "");
     assert_eq!([&result["error"]["line"], &result["error"]["column"]], [4, 3]);
     assert_eq!(
-        check("{", "&type=text"),
-        json!({"type": "text", "error": null, "rejected": false, "findings": [], "skipped": []})
+        check("a: 1", "&type=text"),
+        json!({"type": "yaml", "error": null, "rejected": false, "findings": [], "skipped": []})
     );
     assert_eq!(
         get(&format!("config?{key}")),

@@ -7,7 +7,7 @@ use super::metadata::{self, ArchiveMetadata};
 use super::read::{item, parse};
 use super::{ArchiveItem, LEGACY_METADATA, METADATA, names};
 use crate::encoding::decode;
-use muster_core::config::{MAX_CONTENT_LEN, check};
+use muster_core::config::{ConfigType, MAX_CONTENT_LEN, check};
 use muster_core::name_rules::NameRules;
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,6 +22,8 @@ const MAX_FILE_BYTES: u64 = 2 * MAX_CONTENT_LEN as u64 + 2;
 pub struct DirectoryContents {
     /// The configurations with their files, by group and data id.
     pub items: BTreeMap<(String, String), (PathBuf, ArchiveItem)>,
+    /// The types that `.metadata.yml` states, by group and data id. The others are only inferred.
+    pub types: BTreeMap<(String, String), ConfigType>,
     /// The hidden files that were skipped in the groups, by group and data id.
     pub hidden: BTreeMap<(String, String), PathBuf>,
     /// The paths that cannot be read as configurations, with the reasons.
@@ -52,6 +54,8 @@ impl DirectoryReader {
         let apps =
             parse(LEGACY_METADATA, text(LEGACY_METADATA), |text| metadata::read_legacy(text, usize::MAX));
         self.listed = listed.map_err(|error| error.to_string())?.unwrap_or_default();
+        self.contents.types =
+            self.listed.iter().filter_map(|(key, metadata)| Some((key.clone(), metadata.kind?))).collect();
         self.apps = apps.map_err(|error| error.to_string())?.unwrap_or_default();
         for (name, path) in entries {
             let is_hidden = name.starts_with('.') && self.listed.keys().all(|(group, _)| *group != name);

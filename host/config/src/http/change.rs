@@ -25,11 +25,11 @@ struct ChangeSide {
 }
 
 impl ChangeSide {
-    fn new(record: &HistoryRecord, text: String) -> Self {
+    fn new(key: &ConfigKey, record: &HistoryRecord, text: String) -> Self {
         Self {
             md5: record.version.md5.to_string(),
             encrypted_key: record.version.encrypted_key.to_string(),
-            ext_info: ext_info(record, Some(&text)),
+            ext_info: ext_info(key, record, Some(&text)),
             content: text,
         }
     }
@@ -66,13 +66,13 @@ fn describe(
     (record, text): (HistoryRecord, String),
     result: Option<(HistoryRecord, String)>,
 ) -> Value {
-    let recorded = ChangeSide::new(&record, text);
+    let recorded = ChangeSide::new(key, &record, text);
     // An insert records the new content; other operations record the previous content.
     let (before, after) = match record.operation {
         HistoryOp::Insert => (ChangeSide::default(), recorded),
         HistoryOp::Delete => (recorded, ChangeSide::default()),
         HistoryOp::Update => {
-            (recorded, result.map(|(record, text)| ChangeSide::new(&record, text)).unwrap_or_default())
+            (recorded, result.map(|(record, text)| ChangeSide::new(key, &record, text)).unwrap_or_default())
         }
     };
     let at = date(record.at.0);

@@ -5,7 +5,7 @@ use super::lists::{ListFormat, send_json};
 use super::views::{self, tenant};
 use super::{common, search};
 use crate::cache::LARGE_CONTENT_BYTES;
-use crate::syntax::find_error;
+use crate::syntax::{find_error, format_of};
 use ::http::StatusCode;
 use muster_api::common::Page;
 use muster_api::configs::{
@@ -62,7 +62,7 @@ impl<'a> HistoryViewV1<'a> {
             op_type: history.operation.as_str(),
             publish_type: publish_type(history),
             gray_name: gray_name(history),
-            ext_info: ext_info(history, content),
+            ext_info: ext_info(key, history, content),
             created_time: at.clone(),
             last_modified_time: at,
             encrypted_data_key: &history.version.encrypted_key,
@@ -82,11 +82,11 @@ pub(super) fn gray_name(history: &HistoryRecord) -> &str {
 const MAX_CHECKED_BYTES: usize = 1 << 20;
 
 /// Returns the record's `extInfo` JSON. Includes any syntax error if the content is given.
-pub(super) fn ext_info(history: &HistoryRecord, text: Option<&str>) -> String {
+pub(super) fn ext_info(key: &ConfigKey, history: &HistoryRecord, text: Option<&str>) -> String {
     let syntax_error =
         text.filter(|text| text.len() <= MAX_CHECKED_BYTES && history.version.encrypted_key.is_empty());
     let syntax_error = syntax_error
-        .and_then(|text| find_error(history.version.kind, text))
+        .and_then(|text| find_error(format_of(key.data_id(), history.version.kind), text))
         .map(|syntax_error| syntax_error.to_string());
     let annotations = history.version.annotations.as_deref().cloned().unwrap_or_default();
     let info = ConfigExtInfo {
@@ -154,7 +154,7 @@ fn render_v3(
         content: content.into(),
         encrypted_data_key: history.version.encrypted_key.as_ref().into(),
         gray_name: gray_name(history).into(),
-        ext_info: ext_info(history, Some(content)),
+        ext_info: ext_info(key, history, Some(content)),
     })
 }
 

@@ -20,6 +20,18 @@ use muster_core::config::ConfigType;
 pub use muster_spring::ContentSyntaxError;
 use muster_spring::{Format, check};
 
+/// Returns the format in which clients parse a configuration: that of its extension, or else its type `kind`.
+pub fn format_of(data_id: &str, kind: ConfigType) -> ConfigType {
+    match (ConfigType::from_extension(data_id), Format::of(data_id, kind.as_str())) {
+        // `Format` has only the formats whose values can be read.
+        (Some(extension @ (ConfigType::Xml | ConfigType::Toml)), _) => extension,
+        (_, Some(Format::Yaml)) => ConfigType::Yaml,
+        (_, Some(Format::Json)) => ConfigType::Json,
+        (_, Some(Format::Properties)) => ConfigType::Properties,
+        (_, None) => kind,
+    }
+}
+
 /// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.
 pub fn find_error(kind: ConfigType, text: &str) -> Option<ContentSyntaxError> {
     let checked = match kind {

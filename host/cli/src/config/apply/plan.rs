@@ -40,9 +40,19 @@ pub(super) async fn plan(
     files: DirectoryContents,
     prune: &PruneArgs,
 ) -> Result<Vec<Change>, Failure> {
-    let stored = list::current_configs(scope).await?.into_iter();
-    let stored: BTreeMap<(String, String), _> =
-        stored.map(|item| ((item.group_name.into(), item.data_id.into()), item.md5)).collect();
+    let mut stored = BTreeMap::new();
+    let mut new_types = BTreeMap::new();
+    for item in list::current_configs(scope).await? {
+        let key: (String, String) = (item.group_name.into(), item.data_id.into());
+        // An export has `text` in the place of `unset`.
+        let current = if item.kind.0 == "unset" { "text" } else { &*item.kind.0 };
+        if let Some(&kind) = files.types.get(&key)
+            && ![current, &*item.kind.0].contains(&kind.as_str())
+        {
+            new_types.insert(key.clone(), kind);
+        }
+        stored.insert(key, item.md5);
+    }
     let summaries = summaries(scope).await?;
     let omitted = prune.candidates(&stored, &summaries, &files)?;
     let has_file =
@@ -51,18 +61,19 @@ pub(super) async fn plan(
     let changed = files
         .items
         .into_iter()
-        .filter(|(key, (_, item))| stored.get(key) != Some(&md5_of(&item.content).to_string()));
+        .filter(|(key, (_, item))| new_types.contains_key(key) || stored.get(key) != Some(&md5_of(&item.content).to_string()));
     let candidates =
         changed.map(|(key, file)| (key, Some(file))).chain(omitted.into_iter().map(|key| (key, None)));
 
     let mut changes = Vec::new();
     for ((group_name, data_id), mut file) in candidates {
         let name = format!("{group_name}/{data_id}");
+        let new_type = new_types.get(&(group_name.clone(), data_id.clone())).copied();
         let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
         let state = read_state(&scope.server, config.clone()).await;
         let state = state.map_err(|reason| Failure::failed(format!("cannot read {name}: {reason}")))?;
         let is_done = match &file {
-            Some((_, item)) => state.content.as_deref() == Some(&item.content),
+            Some((_, item)) => new_type.is_none() && state.content.as_deref() == Some(&item.content),
             None => formal(&state).is_none(),
         };
         if is_done {
@@ -72,9 +83,9 @@ pub(super) async fn plan(
             continue;
         }
         if let (Some((_, item)), Some(current)) = (&mut file, formal(&state)) {
-            // An update changes only the content.
+            // An update changes only the content and a stated type.
             let encrypted_key = std::mem::take(&mut item.metadata.encrypted_key);
-            let kind = ConfigType::from_name(&current.kind.0);
+            let kind = new_type.or_else(|| ConfigType::from_name(&current.kind.0));
             item.metadata = PublishMetadata { kind, encrypted_key, ..PublishMetadata::default() };
         }
         changes.push(Change { config, file, state, has_rules: false });
@@ -178,7 +189,10 @@ impl Change {
 
     /// Returns what a reader of the difference would miss.
     pub(super) fn details(&self) -> Vec<String> {
-        let is_invisible = self.contents().is_some_and(|(old, new)| has_same_lines(old, new));
+        let is_invisible = self.contents().is_some_and(|(old, new)| old != new && has_same_lines(old, new));
+        let new_type = self.file.as_ref().and_then(|(_, item)| item.metadata.kind).map(ConfigType::as_str);
+        let retyped = formal(&self.state).zip(new_type).filter(|(old, new)| old.kind.0 != *new);
+        let retyped = retyped.map(|(old, new)| format!("the type changes from {} to {new}", old.kind.0));
         let invisible = is_invisible.then(|| "only line endings or a byte order mark differ".to_owned());
         let betas = self.state.versions.iter().filter(|version| !version.name.is_empty());
         let betas = betas.map(|beta| format!("the clients of the beta release {} keep it", beta.name));
@@ -189,6 +203,6 @@ impl Change {
             let by = version.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
             format!("last published{by}, {}", date(version.modified))
         });
-        secret.into_iter().chain(invisible).chain(betas).chain(author).collect()
+        secret.into_iter().chain(retyped).chain(invisible).chain(betas).chain(author).collect()
     }
 }
