@@ -380,6 +380,20 @@ fn c054_derby_endpoint_is_not_available() {
 }
 
 #[test]
+fn a_deletion_by_id_stays_in_the_namespace_that_it_names() {
+    for route in [format!("{V1}?delType=ids&tenant"), "/nacos/v3/admin/cs/config/batch?namespaceId".into()] {
+        let id = name("app");
+        publish(&id, "x", "");
+        let found = node().get(format!("{V1}?show=all&dataId={id}&group=G")).json();
+        let number = found["id"].as_str().expect("an id");
+        node().delete(format!("{route}=dev&ids={number}")).has(200, "true");
+        get(&id).is(200, "x");
+        node().delete(format!("{route}=public&ids={number}")).has(200, "true");
+        get(&id).is(404, "config data not exist\n");
+    }
+}
+
+#[test]
 fn syntax_errors_are_reported_with_their_position() {
     let id = name("broken");
     let broken = "{\"a\": 1,\n \"b\": }";

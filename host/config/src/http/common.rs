@@ -43,9 +43,11 @@ pub(super) fn group_param(version: ApiVersion) -> &'static str {
     }
 }
 
+const NAMESPACE_PARAMS: &[&str] = &["namespaceId", "tenant"];
+
 /// Returns the namespace from `namespaceId` or `tenant`.
 pub(super) fn namespace<'c>(call: &'c Call<'_>) -> Result<&'c str, ApiError> {
-    let text = call.params.get_any(&["namespaceId", "tenant"]).unwrap_or_default();
+    let text = call.params.get_any(NAMESPACE_PARAMS).unwrap_or_default();
     validate::namespace(text)?;
     Ok(canonical_namespace(text))
 }
@@ -190,11 +192,16 @@ pub(super) fn ids(list: &str) -> Result<HashSet<u64>, ApiError> {
     ids.map_err(|_| ApiError::illegal("ids must be a comma-separated list of numbers"))
 }
 
-/// Deletes the configurations with the listed ids. Unknown ids are skipped.
+/// Deletes the configurations with the listed ids. Like Nacos, it skips unknown ids, and those outside the
+/// namespace that the request names.
 pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
     guards(call)?.reject_remaining("a deletion by ids")?;
     let ids = ids(call.params.get("ids").ok_or_else(|| missing(call, "ids"))?)?;
-    let keys = call.app.configs.index().by_ids(&ids);
+    let mut keys = call.app.configs.index().by_ids(&ids);
+    if call.params.get_any(NAMESPACE_PARAMS).is_some() {
+        let namespace = namespace(call)?;
+        keys.retain(|key| key.namespace() == namespace);
+    }
     keys.iter().try_for_each(|key| call.authorize(key))?;
     let edits = keys.into_iter().map(|key| Edit::new(key, ConfigOp::Remove { gray: None })).collect();
     let configs = &call.app.configs;
