@@ -14,6 +14,7 @@ mod listen;
 mod proposal;
 mod quota;
 mod revert;
+mod rollback;
 mod write;
 
 use super::node_api::NodeClient;
@@ -181,7 +182,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Proposal(command) => proposal::run(command).await,
             Command::Rollback { config, number, publish } => {
-                content::roll_back(&config, number, &publish).await
+                rollback::roll_back(&config, number, &publish).await
             }
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
