@@ -144,13 +144,19 @@ fn rollback_of_a_creation_deletes_only_what_has_not_changed_since() {
             .is(200, "true");
         latest_history_id(&node)
     };
-    let [first, second, _] = ["one", "two", "three"].map(publish);
+    let [first, second, third] = ["one", "two", "three"].map(publish);
     let (succeeded, output) = config(&node, &["rollback", "app.yaml", &first]);
     assert!(!succeeded && output.contains(&format!("roll back change {second};")), "{output}");
     assert_eq!(config_detail(&node)["content"], "three");
     let output = config_ok(&node, &["rollback", "app.yaml", &second]);
     assert!(output.contains("Restored") && output.contains("if this removes a key"), "{output}");
+    for part in [format!("  change {third}, "), format!("This also undid the later change {third}.")] {
+        assert!(output.contains(&part), "{part:?} in {output}");
+    }
     assert_eq!(config_detail(&node)["content"], "one");
+    let undoes_more = |id: &str| config_ok(&node, &["rollback", "app.yaml", id]).contains("later change");
+    assert!(!undoes_more(&second), "a repetition undoes nothing");
+    assert!(!undoes_more(&publish("four")));
 
     assert!(config_ok(&node, &["delete", "app.yaml"]).contains("Deleted"));
     let output = config_ok(&node, &["rollback", "app.yaml", &publish("new")]);

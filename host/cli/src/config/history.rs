@@ -49,6 +49,23 @@ async fn changes(config: &ConfigKeyArgs) -> Result<HashMap<String, ConfigChange>
     Ok(changes.into_iter().map(|change| (change.id.clone(), change)).collect())
 }
 
+/// Describes the changes for all clients that were made after change `number`, newest first.
+pub(super) async fn later_changes(
+    config: &ConfigKeyArgs,
+    number: u64,
+) -> Result<Vec<(u64, String)>, Failure> {
+    let describe = |change: ConfigChange| {
+        let id = change.id.parse().ok().filter(|id| *id > number && change.version.is_empty())?;
+        let by = change.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
+        let remark = remark(&change);
+        let separator = if remark.is_empty() { "" } else { ": " };
+        Some((id, format!("change {id}{by}, {}{separator}{remark}", date(change.at))))
+    };
+    let mut later: Vec<_> = changes(config).await?.into_values().filter_map(describe).collect();
+    later.sort_unstable_by(|one, other| other.cmp(one));
+    Ok(later)
+}
+
 fn remark(change: &ConfigChange) -> String {
     let how = if change.emergency { "emergency approval" } else { "approved" };
     let approver = change.approver.as_ref().map(|user| format!(" ({how} by {user})")).unwrap_or_default();

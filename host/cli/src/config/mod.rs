@@ -93,14 +93,18 @@ pub(super) enum Command {
     Diff(diff::ConfigDiffArgs),
     /// Roll back an update, a creation or a deletion
     ///
-    /// Restores the content from before that change. Rolling back a creation deletes the configuration, so it
-    /// is rejected if the configuration has changed since.
+    /// Restores the content from before that change, which also undoes all later changes. It names them, and
+    /// in a terminal it asks first. Rolling back a creation deletes the configuration, so it is rejected if
+    /// the configuration has changed since.
     Rollback {
         #[command(flatten)]
         config: ConfigKeyArgs,
         /// ID of the record, as shown by `muster config history`
         #[arg(value_name = "ID")]
         number: u64,
+        /// Do not ask before undoing later changes
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         publish: write::PublishArgs,
     },
@@ -181,8 +185,8 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Check(check) => return check::run(check).await,
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Proposal(command) => proposal::run(command).await,
-            Command::Rollback { config, number, publish } => {
-                rollback::roll_back(&config, number, &publish).await
+            Command::Rollback { config, number, yes, publish } => {
+                rollback::roll_back(&config, number, yes, &publish).await
             }
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,

@@ -2,13 +2,18 @@
 
 use super::content::{REMOVED_KEY_WARNING, deleted, fetch_record, propose_deletion, publish};
 use super::write::{self, PublishArgs};
-use super::{ConfigKeyArgs, list};
-use crate::{Failure, print_line, warn};
+use super::{ConfigKeyArgs, history, list};
+use crate::{Failure, eprint_line, print_line, warn};
+use muster_base::escape;
 use muster_api::common::Verbatim;
 use muster_api::configs::{ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, PublishConfig};
+use std::io::{self, IsTerminal};
+
+/// Maximum number of later changes that are named.
+const MAX_NAMED: usize = 10;
 
 /// Republishes the content and metadata from before change `number`, or deletes what it created.
-pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -> Result<(), Failure> {
+pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, yes: bool, how: &PublishArgs) -> Result<(), Failure> {
     let ConfigRecordDetail { record, content, encrypted_data_key, ext_info, .. } =
         fetch_record(config, number).await?.data;
     if record.publish_type == ConfigPublishType::Gray {
@@ -18,6 +23,20 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
     }
     if record.op_type == ConfigRecordOperation::Insert {
         return undo_creation(config, number, how).await;
+    }
+    let state = write::read_state(&config.scope.server, config.params()).await?;
+    let is_restored = state.content.as_deref() == Some(&*content);
+    let later = if is_restored { Vec::new() } else { history::later_changes(config, number).await? };
+    let undone = name_changes(&later);
+    let mut cas_md5 = None;
+    if !later.is_empty() {
+        warn(format!("rolling back change {number} also undoes {undone}:"));
+        later.iter().take(MAX_NAMED).for_each(|(_, text)| eprint_line(&format!("  {}", escape::line(text))));
+        if !yes && how.propose.is_none() && is_interactive() {
+            confirm()?;
+            // The answer does not cover a change that was made meanwhile.
+            cas_md5 = write::formal(&state).map(|version| version.md5.clone());
+        }
     }
     let ext_info: ConfigExtInfo = serde_json::from_str(&ext_info).unwrap_or_default();
     let request = PublishConfig {
@@ -32,12 +51,43 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
         usage: ext_info.usage,
         effect: ext_info.effect,
         schema: ext_info.schema,
+        cas_md5,
         ..PublishConfig::default()
     };
     let done = format!("Restored {config} to its content before change {number}");
     publish(config, request, how, &done, None).await?;
+    if !later.is_empty() {
+        let effect = if how.propose.is_some() { "Its approval also undoes" } else { "This also undid" };
+        print_line(&format!("{effect} {undone}."));
+    }
     warn(REMOVED_KEY_WARNING);
     Ok(())
+}
+
+fn name_changes(later: &[(u64, String)]) -> String {
+    let ids: Vec<_> = later.iter().take(MAX_NAMED).map(|(id, _)| id.to_string()).collect();
+    let ids = ids.join(", ");
+    match later.len() {
+        1 => format!("the later change {ids}"),
+        ..=MAX_NAMED => format!("the later changes {ids}"),
+        count => format!("the later changes {ids} and {} more", count - MAX_NAMED),
+    }
+}
+
+fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal()
+}
+
+fn confirm() -> Result<(), Failure> {
+    eprint_line("Roll back anyway? [y/N]");
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).map_err(Failure::failed)?;
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::failed(
+            "nothing was changed; to keep the later changes, correct the content with `muster config set`",
+        )),
+    }
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.

@@ -31,7 +31,7 @@ enum RevertError {
     BaseUnknown { key: ConfigKey },
     #[error(
         "reverting the proposal would undo later changes of {0}: unless it is already reverted, undo those \
-         first, or roll back each configuration from its history"
+         first, or correct the content by hand to keep them"
     )]
     Conflict(String),
     #[error("the proposal has changed nothing, so there is nothing to revert")]

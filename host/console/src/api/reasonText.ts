@@ -187,9 +187,9 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'proposal-ended': ['此申请已经结束，未做任何修改。', 'This proposal has ended meanwhile. Nothing was changed.'],
   'proposal-exists': ['其他用户的申请正在等待审批，请先批准或驳回。'],
   'revert-conflict': [
-    ({ configs }) => `${configs} 在批准后又被修改过。请先撤销那些修改，或在历史中逐个回滚配置。`,
+    ({ configs }) => `${configs} 在批准后又被修改过。请先撤销那些修改；如需保留，请手动修正内容。`,
     ({ configs }) =>
-      `This would undo what has changed in ${configs} since the approval. Revert that first, or roll back each configuration from its history.`,
+      `This would undo what has changed in ${configs} since the approval. Revert that first, or correct the content by hand to keep it.`,
   ],
   'revert-base-unknown': [
     ({ config, max }) =>
