@@ -54,7 +54,7 @@ start=$(sed -n 's/^ExecStart=//p' /usr/lib/systemd/system/muster.service)
 MUSTER_PLUGINS__CACHE_DIR=/run/plugin-cache setpriv --reuid muster --regid muster --clear-groups $start &
 until /usr/bin/muster health; do kill -0 $!; sleep 0.2; done
 rm -f /bin/kill /usr/bin/kill
-MAINPID=$! sh -ec "$(sed -n 's/[$][$]/$/; s/^ExecReload=//p' /usr/lib/systemd/system/muster.service)"
+MAINPID=$! sh -ec "$(sed -n 's/^ExecReload=//p' /usr/lib/systemd/system/muster.service)"
 echo 'a long admin password' | /usr/bin/muster access bootstrap
 /usr/bin/muster access user list
 if setpriv --reuid nobody /usr/bin/muster access user list; then exit 1; fi

@@ -17,7 +17,7 @@ const GROUPS: &[Group] = &[
         &[
             ("serve", OWN),
             ("init", OWN),
-            ("check-config", OWN),
+            ("check-config, reload", "Validate a settings file, or have a running node apply it"),
             ("lookup", OWN),
             ("backup, restore", "Back up all durable data, or restore it into a new node"),
             ("raft", OWN),

@@ -22,6 +22,7 @@ mod plugin;
 mod raft;
 #[cfg(test)]
 mod reference;
+mod reload;
 mod restore;
 mod scope;
 mod serve;
@@ -108,6 +109,11 @@ enum Command {
         #[command(flatten)]
         output: output::OutputArgs,
     },
+    /// Reload the settings of a node on this machine, and report its result
+    ///
+    /// Sends SIGHUP, and waits. Exits with 1 if the node rejects the settings or a certificate. Run it as the
+    /// node's user; the systemd unit does so for `systemctl reload`.
+    Reload(reload::ReloadArgs),
     /// Check whether the node on this machine is ready
     ///
     /// Takes the port, context path and TLS from the settings that serve would use, and needs no login. Exits
@@ -284,6 +290,7 @@ pub fn run(release_memory: fn()) -> ExitCode {
     let result = match cli.command {
         Command::Serve { config } => serve::run(config.as_deref(), release_memory),
         Command::Init(init) => init::run(&init),
+        Command::Reload(reload) => reload::run(&reload),
         Command::Health(health) => health::run(&health),
         Command::CheckConfig { file, output } => check_config::run(file.as_deref(), output),
         Command::Status(status) => status::run(&status),
@@ -331,7 +338,7 @@ mod tests {
     #[test]
     fn commands_that_print_data_have_an_output_format() {
         /// Commands that print only progress, a confirmation, or the content of a file.
-        const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
+        const ACTIONS: &str = "serve init reload completion man login logout backup restore create update delete \
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind undo label unlabel rebuild recover encrypt set-health wait retire \

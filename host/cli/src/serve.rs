@@ -2,6 +2,7 @@
 
 use super::local_node::EndpointFile;
 use super::log::LogControl;
+use super::reload::ReloadFile;
 use super::signals::Signals;
 use super::systemd::Notifier;
 use super::{Failure, exit, print_line};
@@ -64,17 +65,20 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     })?;
     let reloader = node.reloader();
     let mut endpoint = EndpointFile::create(&settings, node.http(), reloader.http_certificate());
+    let mut reloads = ReloadFile::create(&settings.node.data_dir);
     print_line(node.ready_line());
     let status = node.status();
     let naming = node.naming();
     systemd.ready(&status);
     let reload = async || {
         systemd.reloading();
-        let settings = reloader.reload().await;
-        endpoint.update_tls(&settings, reloader.http_certificate());
+        reloads.begin();
+        let outcome = reloader.reload().await;
+        endpoint.update_tls(&outcome.settings, reloader.http_certificate());
         // Last, so that the result is logged at the previous level.
-        log.reload(&settings.log);
+        log.reload(&outcome.settings.log);
         systemd.reloaded();
+        reloads.finish(outcome);
     };
     let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();
     let running = node.run(async {

@@ -269,3 +269,22 @@ fn file_that_failed_startup_can_be_replaced() {
     let node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));
     muster_tests::process::wait_for_line(&node.log, "muster ready ", START_DEADLINE);
 }
+
+#[test]
+fn reload_waits_for_a_copied_plugin_and_reports_the_result_of_the_node() {
+    let (config, directory) = with_directory(short_stages(Config::new()));
+    let mut node = Node::with(config.clone());
+    let reload = |node: &Node, pid: u32, code: i32, part: &str| {
+        let (actual, output) = run_with_settings(&["reload", &pid.to_string(), "--config"], node.directory());
+        assert!(actual == Some(code) && output.contains(part), "{actual:?}: {output}");
+    };
+    node.write_settings(config.clone().append("[health.checks.own]\ntype = 'guest'\n"));
+    reload(&node, node.id(), 1, "the node keeps its previous settings");
+    reload(&node, i32::MAX.unsigned_abs(), 2, "no signal was sent");
+    write_plugin(&directory, CHECK, "does_nothing");
+    reload(&node, node.id(), 0, "Reloaded");
+    assert!(node.metric("muster_last_reload_successful") > 0.5);
+
+    node.write_settings(config.text("http", "request-timeout", "77s"));
+    reload(&node, node.id(), 0, "need a restart: http.request-timeout");
+}

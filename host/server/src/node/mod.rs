@@ -29,7 +29,7 @@ pub use data_dir::DataDirError;
 pub use data_dir::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
-pub use reload::SettingsReloader;
+pub use reload::{ReloadOutcome, SettingsReloader};
 pub use setup::{
     bootstrap_password, grpc_tls, http_tls, identity_providers, keyring, member_key, nacos_tokens,
 };

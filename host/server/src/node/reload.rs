@@ -85,6 +85,16 @@ struct PreparedSettings {
     keyring: Keyring,
 }
 
+/// The result of a reload.
+pub struct ReloadOutcome {
+    /// The settings that are in use afterwards.
+    pub settings: Arc<Settings>,
+    /// What was rejected, and why. It may quote the settings file.
+    pub errors: Vec<String>,
+    /// The changed keys that apply only after a restart.
+    pub need_restart: Vec<String>,
+}
+
 impl SettingsReloader {
     /// Returns the certificate that the HTTP port presents, in DER.
     pub fn http_certificate(&self) -> Option<Vec<u8>> {
@@ -92,13 +102,16 @@ impl SettingsReloader {
     }
 
     /// Reloads the settings and certificates, and reports the result in the log and the node's status.
-    /// Returns the settings that are in use afterwards.
-    pub async fn reload(&self) -> Arc<Settings> {
+    pub async fn reload(&self) -> ReloadOutcome {
         let mut failure = None;
-        if let Err(error) = async { self.apply(self.prepare().await?).await }.await {
+        let mut errors = Vec::new();
+        let applied = async { self.apply(self.prepare().await?).await }.await;
+        let need_restart = applied.unwrap_or_else(|error| {
             tracing::error!(%error, "failed to reload settings; keeping the previous values");
             failure = Some("its settings were rejected");
-        }
+            errors.push(format!("the node keeps its previous settings: {error}"));
+            Vec::new()
+        });
         let settings = self.current.load_full();
         let certificates = [
             unexpired(setup::grpc_tls(&settings), &self.clock).map(|tls| self.tls.grpc.replace(tls)),
@@ -108,6 +121,7 @@ impl SettingsReloader {
         for error in certificates.into_iter().filter_map(Result::err) {
             tracing::error!(%error, "failed to reload certificates; keeping the previous values");
             failure.get_or_insert("a certificate was rejected");
+            errors.push(format!("the node keeps a previous certificate: {error}"));
         }
         // The cause stays in the log: it may quote the file, which not every reader of the status may see.
         self.status.reload.set(failure.map(str::to_owned));
@@ -115,7 +129,7 @@ impl SettingsReloader {
             None => tracing::info!("reloaded the settings and certificates"),
             Some(_) => tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again"),
         }
-        settings
+        ReloadOutcome { settings, errors, need_restart }
     }
 
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
@@ -154,8 +168,9 @@ impl SettingsReloader {
         Ok((filters, hooks))
     }
 
+    /// Returns the changed keys that need a restart.
     /// Fails only if the naming loop is overloaded or has stopped, and then has changed nothing.
-    async fn apply(&self, prepared: PreparedSettings) -> Result<(), ReloadError> {
+    async fn apply(&self, prepared: PreparedSettings) -> Result<Vec<String>, ReloadError> {
         let PreparedSettings { settings, changes, secrets, filters, hooks, keyring } = prepared;
         let node = self.clone();
         // In one step of the naming loop, so that no probe starts with the new check and the old grants.
@@ -181,7 +196,7 @@ impl SettingsReloader {
                 "changed settings need a restart (or, for [lookup], `muster lookup switch`)"
             );
         }
-        Ok(())
+        Ok(need_restart)
     }
 }
 
