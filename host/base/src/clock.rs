@@ -48,6 +48,8 @@ struct Inner {
     /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
     last_list_time: AtomicU64,
+    /// The list time of the previous process, continued back to `start` at the rate of [`slowed`].
+    resumed_list_time: AtomicU64,
     /// Offset from the real system clock. Zero except in tests.
     test_offset: i64,
     /// Offsets from the time since `start`, as of the last tick. Written under the lock of `vote`.
@@ -79,6 +81,7 @@ impl Clock {
             last_tick: AtomicU64::new(u64::MAX),
             last_now: AtomicU64::new(0),
             last_list_time: AtomicU64::new(0),
+            resumed_list_time: AtomicU64::new(0),
             test_offset,
             system_offset: AtomicI64::new(offset),
             date_offset: AtomicI64::new(offset),
@@ -164,9 +167,22 @@ impl Clock {
     /// Like [`list_time`](Self::list_time), but reuses a recent `Instant`.
     /// Reading the clock costs as much as a service lookup.
     pub fn list_time_at(&self, instant: Instant) -> Millis {
-        let time =
-            self.0.elapsed_at(instant).saturating_add_signed(self.0.gradual_offset.load(Ordering::Relaxed));
-        Millis(store_max(&self.0.last_list_time, time))
+        let elapsed = self.0.elapsed_at(instant);
+        let time = elapsed.saturating_add_signed(self.0.gradual_offset.load(Ordering::Relaxed));
+        Millis(store_max(&self.0.last_list_time, time.max(self.0.resumed_at(elapsed))))
+    }
+
+    /// Returns the latest list time that a client may hold, or zero.
+    pub fn latest_list_time(&self) -> Millis {
+        let resumed = Millis(self.0.resumed_at(self.0.uptime().0));
+        let latest = Millis(self.0.last_list_time.load(Ordering::Relaxed));
+        if resumed > self.gradual_date() { latest.max(resumed) } else { latest }
+    }
+
+    /// Continues from the list time of the previous process. If that is ahead of the date, list times advance
+    /// more slowly until the date has caught up.
+    pub fn resume_list_time(&self, time: Millis) {
+        self.0.resumed_list_time.store(time.0.saturating_sub(slowed(self.0.uptime().0)), Ordering::Relaxed);
     }
 
     /// Converts an earlier result of `now` to wall-clock time.
@@ -225,6 +241,10 @@ impl Inner {
         self.vote.lock()
     }
 
+    fn resumed_at(&self, elapsed: u64) -> u64 {
+        self.resumed_list_time.load(Ordering::Relaxed).saturating_add(slowed(elapsed))
+    }
+
     /// Returns the time since the start, including pauses.
     fn uptime(&self) -> Millis {
         Millis(self.elapsed_at(Instant::now()))
@@ -233,6 +253,11 @@ impl Inner {
     fn elapsed_at(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.start).as_millis()).unwrap_or(u64::MAX)
     }
+}
+
+/// Returns how far a time that is ahead of the date advances in `elapsed` milliseconds.
+const fn slowed(elapsed: u64) -> u64 {
+    elapsed - elapsed / 4
 }
 
 fn system_time() -> Millis {

@@ -72,6 +72,27 @@ fn a_standalone_node_follows_its_clock_and_keeps_its_history() {
 }
 
 #[test]
+fn list_times_rise_across_restarts_after_the_clock_was_corrected() {
+    let clock = FakeClock::new();
+    clock.set_offset(DAY / 3);
+    let mut node = Node::with(clock.apply(Config::new()));
+    let mut last = list_time(&node);
+    clock.set_offset(0);
+    wait_for_date(&node, 0);
+    // The second process serves no list, and must still pass the time on.
+    for restarts in [1, 2] {
+        for _ in 0..restarts {
+            node.stop();
+            node.start_again();
+        }
+        let time = list_time(&node);
+        assert!(time.as_u64() > last.as_u64() && is_near(&time, DAY / 3), "{time} after {last}");
+        assert!(is_near(&date(&node), 0));
+        last = time;
+    }
+}
+
+#[test]
 fn logins_work_after_a_node_started_with_a_wrong_clock() {
     let clock = FakeClock::new();
     clock.set_offset(YEAR);

@@ -2,6 +2,9 @@
 //!
 //! The last line of a service wins. The file is append-only and is compacted atomically once half of it is
 //! outdated. A truncated or damaged line loses only that list.
+//!
+//! The line after the header is the exception: it has the latest list time, and is overwritten in place. It
+//! also reads as an empty list, so releases that do not know the time pass over it.
 
 use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
@@ -11,11 +14,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs::{File, Metadata};
 use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 const HEADER: &str = r#"{"muster":"instances last seen","version":1}"#;
+/// More than the header and the line of the list time take.
+const MAX_HEAD_BYTES: u64 = 1_024;
 /// Maximum size of the current lists. Further lists are not stored.
 const MAX_LIVE_BYTES: u64 = 2 << 30;
 /// A larger file was not written by this program, and is not read.
@@ -53,6 +59,24 @@ struct LineRef<'a> {
 struct OwnedLine {
     service: ServiceKey,
     instances: Vec<Instance>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct TimeLine {
+    list_time: Millis,
+}
+
+/// Returns the start of the line of the list time. It has the same length for every time.
+fn encode_time(time: Millis) -> String {
+    format!(r#"{{"listTime":{:20},"#, time.0)
+}
+
+/// Reads the saved list time, if the file has one.
+pub(super) fn read_list_time(path: &Path) -> Option<Millis> {
+    let mut lines = BufReader::new(File::open(path).ok()?.take(MAX_HEAD_BYTES)).lines();
+    lines.next()?.ok().filter(|head| head == HEADER)?;
+    serde_json::from_str::<TimeLine>(&lines.next()?.ok()?).ok().map(|line| line.list_time)
 }
 
 /// Returns the date at which the lists last changed, or were confirmed.
@@ -101,12 +125,13 @@ pub(super) struct ListFile {
     bytes: u64,
     live_bytes: u64,
     warned_full: bool,
+    list_time: Millis,
 }
 
 impl ListFile {
     /// Creates a writer whose first write replaces the file.
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, file: None, stored: ServiceMap::default(), bytes: 0, live_bytes: 0, warned_full: false }
+        Self { path, file: None, stored: ServiceMap::default(), bytes: 0, live_bytes: 0, warned_full: false, list_time: Millis(0) }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -125,6 +150,16 @@ impl ListFile {
         Ok(())
     }
 
+    /// Saves the latest list time, and returns whether it has changed.
+    pub(super) fn write_list_time(&mut self, time: Millis) -> io::Result<bool> {
+        let is_changed = std::mem::replace(&mut self.list_time, time) != time;
+        if let Some(file) = self.file.take_if(|_| is_changed) {
+            file.write_all_at(encode_time(time).as_bytes(), HEADER.len() as u64 + 1)?;
+            self.file = Some(file);
+        }
+        Ok(is_changed)
+    }
+
     /// Updates the modification time, to show that the node is still running.
     pub(super) fn touch(&self, now: Millis) -> io::Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
@@ -138,6 +173,9 @@ impl ListFile {
         let mut out = BufWriter::new(AtomicFile::create(&self.path, DEFAULT_MODE)?);
         out.write_all(HEADER.as_bytes())?;
         out.write_all(b"\n")?;
+        out.write_all(encode_time(self.list_time).as_bytes())?;
+        let empty_list = encode(&ServiceKey::new("", "", "-"), &[])?;
+        out.write_all(empty_list.strip_prefix(b"{").unwrap_or_default())?;
         for service in services {
             self.write_list(&mut out, &service.snapshot.key, Some(service))?;
         }

@@ -28,6 +28,8 @@ const DUTY_CYCLE_DIVISOR: u32 = 10;
 const MAX_AGE: Millis = Millis::from_secs(3_600);
 /// The interval at which the file is touched when nothing changes.
 const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
+/// The longest time that is assumed between the last write and a crash.
+const MAX_UNSAVED_TIME: Millis = Millis::from_secs(10);
 /// Number of services that are restored in one step of the naming state.
 const RESTORE_BATCH: usize = 256;
 /// The interval at which a starting member checks whether it has the last-known instances of the others.
@@ -47,9 +49,17 @@ pub async fn start(
     clock: Clock,
 ) -> Result<(), NamingError> {
     let file = path.clone();
-    let saved = tokio::task::spawn_blocking(move || file::modified_at(&std::fs::metadata(file)?)).await;
+    let saved = tokio::task::spawn_blocking(move || {
+        let modified_at = file::modified_at(&std::fs::metadata(&file).ok()?).ok()?;
+        Some((modified_at, file::read_list_time(&file)))
+    });
     // A file whose time cannot be read has nothing to restore either.
-    let age = clock.system_date().since(saved.ok().and_then(Result::ok).unwrap_or_default());
+    let (modified_at, list_time) = saved.await.ok().flatten().unwrap_or_default();
+    let age = clock.system_date().since(modified_at);
+    if let Some(time) = list_time {
+        // Lists may have been served between the last write and a crash.
+        clock.resume_list_time(Millis(time.0.saturating_add(age.min(MAX_UNSAVED_TIME).0)));
+    }
     let is_needed = naming.step(move |naming, now| {
         naming.set_last_known_time(now - age);
         naming.needs_last_known(now)
@@ -151,7 +161,7 @@ struct ListWriter {
 
 impl ListWriter {
     fn write_once(mut self) -> Self {
-        match self.file.write(&self.published).and_then(|()| self.touch_if_due()) {
+        match self.write() {
             Ok(()) => {
                 if self.failing {
                     tracing::info!("storing last-known instances again");
@@ -170,9 +180,11 @@ impl ListWriter {
         self
     }
 
-    fn touch_if_due(&mut self) -> std::io::Result<()> {
+    fn write(&mut self) -> std::io::Result<()> {
+        let has_new_time = self.file.write_list_time(self.clock.latest_list_time())?;
+        self.file.write(&self.published)?;
         let date = self.clock.system_date();
-        if self.touched_at.is_none_or(|at| at.0.abs_diff(date.0) >= TOUCH_INTERVAL.0) {
+        if has_new_time || self.touched_at.is_none_or(|at| at.0.abs_diff(date.0) >= TOUCH_INTERVAL.0) {
             self.file.touch(date)?;
             self.touched_at = Some(date);
         }

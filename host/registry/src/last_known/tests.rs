@@ -69,6 +69,24 @@ fn only_the_latest_non_empty_ephemeral_lists_are_read() {
 }
 
 #[test]
+fn list_time_is_overwritten_and_is_no_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("lists");
+    let mut file = Stored::new(&path);
+    for (time, port) in [(7, 80), (u64::MAX, 81), (9, 82)] {
+        assert!(file.0.write_list_time(Millis(time)).unwrap());
+        file.write([service("-", port.into(), &[port])]);
+        assert_eq!(file::read_list_time(&path), Some(Millis(time)));
+        assert_eq!(read(&path), [entry("-", &[port])]);
+    }
+    // As earlier releases write it.
+    let text = std::fs::read_to_string(&path).unwrap();
+    let lines: Vec<_> = text.lines().filter(|line| !line.contains("listTime")).collect();
+    std::fs::write(&path, lines.join("\n")).unwrap();
+    assert_eq!((file::read_list_time(&path), read(&path)), (None, vec![entry("-", &[82])]));
+}
+
+#[test]
 fn list_round_trips() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
