@@ -10,6 +10,7 @@
 mod body;
 mod connect;
 mod error;
+pub mod resolver;
 #[cfg(test)]
 mod tests;
 mod tls;

@@ -68,7 +68,7 @@ pub use muster_core::plugin::{
     Settings, Target, Verdict,
 };
 pub use net::proxy::{HttpProxy, InvalidProxy};
-pub use net::resolver::{ResolveError, resolve};
+pub use muster_client::resolver::{ResolveError, resolve};
 pub use net::target::{TargetAddresses, resolve_target};
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,

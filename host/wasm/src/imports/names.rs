@@ -1,7 +1,7 @@
 //! The `names` interface: DNS lookups of the names in settings that the manifest grants.
 
 use crate::bindings::since_v0_1_7::names::{Host, NameError, Service};
-use crate::net::dns::{self, DnsError};
+use muster_client::resolver::dns::{self, DnsError};
 use crate::net::task::on_task;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;

@@ -1,15 +1,12 @@
-//! Networking on behalf of plugins: connections, TLS, name resolution and egress rules.
+//! Networking on behalf of plugins: connections, TLS and egress rules.
 
 pub(crate) mod connection;
 pub(crate) mod datagram;
-pub(crate) mod dns;
 pub(crate) mod egress;
 pub(crate) mod handover;
 pub(crate) mod last_pass;
 pub(crate) mod proxy;
-pub(crate) mod resolver;
 pub(crate) mod route;
-mod search;
 pub(crate) mod target;
 pub(crate) mod task;
 pub(crate) mod tls;

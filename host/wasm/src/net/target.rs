@@ -1,7 +1,7 @@
 //! Resolves the address of a health check's target.
 
 use super::last_pass;
-use super::resolver::{ResolveError, resolve};
+use muster_client::resolver::{ResolveError, resolve};
 use crate::sanitize::one_line;
 use muster_core::network;
 use muster_core::plugin::{Outcome, Verdict};

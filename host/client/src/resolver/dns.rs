@@ -4,7 +4,6 @@
 //! nothing. Names are fully qualified: `search` in `/etc/resolv.conf` and `/etc/hosts` are ignored, so that a
 //! setting resolves identically on every node.
 
-use crate::sanitize::one_line;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE, rdata::RData};
 use std::{
     io,
@@ -28,9 +27,9 @@ const ATTEMPTS: usize = 2;
 const QUERY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Time to wait for AAAA records after the A records arrive, when all addresses are needed. Both queries are
 /// sent together, so this allows for one lost packet.
-pub(crate) const AAAA_TIMEOUT: Duration = Duration::from_secs(3);
+pub const AAAA_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time to wait for AAAA records when one address suffices. Source: RFC 8305, section 3, "Resolution Delay".
-pub(crate) const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
+pub const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 /// Maximum response size: the limit of DNS over TCP.
 const MAX_RESPONSE_BYTES: usize = u16::MAX as usize;
 /// Maximum length of a name in text form. Source: RFC 1035, section 2.3.4.
@@ -38,7 +37,7 @@ const MAX_NAME_LEN: usize = 253;
 
 /// Reason why a query returned no records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum DnsError {
+pub enum DnsError {
     /// The name does not exist or has no records of this type.
     Missing,
     /// No server responded.
@@ -49,33 +48,44 @@ pub(crate) enum DnsError {
     Other(String),
 }
 
+/// An SRV record. Source: RFC 2782.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SrvRecord {
-    pub(crate) priority: u16,
-    pub(crate) target: String,
-    pub(crate) port: u16,
-    pub(crate) weight: u16,
+pub struct SrvRecord {
+    /// Lower values are preferred.
+    pub priority: u16,
+    /// The host name.
+    pub target: String,
+    /// The port on that host.
+    pub port: u16,
+    /// The share among the records of the same priority.
+    pub weight: u16,
 }
 
+/// The addresses of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ResolvedAddresses {
+pub struct ResolvedAddresses {
     /// Sorted addresses.
-    pub(crate) addresses: Vec<IpAddr>,
+    pub addresses: Vec<IpAddr>,
     /// The AAAA query failed, so IPv6 addresses may be missing.
-    pub(crate) lacks_ipv6: bool,
+    pub lacks_ipv6: bool,
 }
 
 /// The requested records of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DnsRecords {
-    pub(crate) addresses: Vec<IpAddr>,
-    pub(crate) services: Vec<SrvRecord>,
+pub struct DnsRecords {
+    /// A and AAAA records.
+    pub addresses: Vec<IpAddr>,
+    /// SRV records.
+    pub services: Vec<SrvRecord>,
     /// Addresses from the additional section, by name.
-    pub(crate) additional: Vec<(String, IpAddr)>,
+    pub additional: Vec<(String, IpAddr)>,
 }
 
 /// Returns the configured server, or else the system's servers.
-pub(crate) async fn servers(configured: Option<SocketAddr>) -> Result<Vec<SocketAddr>, DnsError> {
+///
+/// # Errors
+/// [`DnsError`].
+pub async fn servers(configured: Option<SocketAddr>) -> Result<Vec<SocketAddr>, DnsError> {
     if let Some(server) = configured {
         return Ok(vec![server]);
     }
@@ -113,7 +123,10 @@ pub(super) fn name_servers(text: &str) -> Vec<SocketAddr> {
 ///
 /// Some servers fail or ignore AAAA queries (RFC 4074). The IPv4 addresses are then still returned, marked as
 /// possibly incomplete.
-pub(crate) async fn addresses(
+///
+/// # Errors
+/// [`DnsError`].
+pub async fn addresses(
     servers: &[SocketAddr],
     name: &str,
     aaaa_timeout: Duration,
@@ -152,7 +165,10 @@ async fn join_queries(
 }
 
 /// Queries SRV records and their additional addresses.
-pub(crate) async fn services(servers: &[SocketAddr], name: &str) -> Result<DnsRecords, DnsError> {
+///
+/// # Errors
+/// [`DnsError`].
+pub async fn services(servers: &[SocketAddr], name: &str) -> Result<DnsRecords, DnsError> {
     let mut found = query(servers, name, TYPE::SRV).await?;
     // A target of "." means that the service is unavailable. Source: RFC 2782.
     found.services.retain(|service| !service.target.is_empty());
@@ -275,7 +291,7 @@ fn parse_response(response: &[u8], id: u16, name: &str, kind: TYPE) -> DnsRespon
             found => DnsResponse::Found(found),
         },
         RCODE::NameError => DnsResponse::Missing,
-        other => DnsResponse::Refused(one_line(&format!("{other:?}"), 64)),
+        other => DnsResponse::Refused(format!("{other:?}")),
     }
 }
 

@@ -4,8 +4,10 @@
 //! on dedicated threads, and concurrent lookups of a name share one query, so callers that time out leak
 //! nothing. Unresponsive names get at most half of the threads.
 
-use super::dns::DnsError;
-use super::search;
+pub mod dns;
+mod search;
+
+use dns::DnsError;
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
 use parking_lot::Mutex;
 use rustix::io::Errno;
