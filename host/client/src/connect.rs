@@ -1,6 +1,7 @@
 //! Opens plain and TLS connections for the pool.
 
 use crate::error::Error;
+use crate::resolver::resolve;
 use crate::tls::Tls;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::Uri;
@@ -8,11 +9,12 @@ use http::uri::Scheme;
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
+use tokio::net::{TcpStream, lookup_host};
 
 /// Timeout for name resolution, the TCP handshake and the TLS handshake together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -54,8 +56,20 @@ pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
 ///
 /// # Errors
 /// Fails if the name cannot be resolved, or with the last error once all addresses have failed.
-pub async fn connect_tcp(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
-    let mut addresses = lookup_host(host).await?;
+pub async fn connect_tcp((host, port): (&str, u16)) -> io::Result<TcpStream> {
+    // The resolver would drop the zone of a link-local address.
+    let is_address = host.parse::<IpAddr>().is_ok() || host.contains('%');
+    let addresses: Vec<_> = if is_address {
+        lookup_host((host, port)).await?.collect()
+    } else {
+        let found = resolve(host).await.map_err(io::Error::other)?;
+        found.iter().map(|ip| SocketAddr::new(*ip, port)).collect()
+    };
+    connect_any(addresses).await
+}
+
+pub(crate) async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let mut addresses = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();
     let mut failure = io::Error::other("the host has no address");
     loop {

@@ -162,8 +162,7 @@ impl ClusterHub {
         let first = self.state().attempts.get(address).map_or(0, |attempt| attempt.key);
         let mut standing = Standing::Unproven;
         for (position, key) in self.options().psk.keys_from(first) {
-            let stream = TcpStream::connect((host, port)).await.map_err(DialError::of_connect)?;
-            stream.set_nodelay(true).map_err(DialError::other)?;
+            let stream = muster_client::connect_tcp((host, port)).await.map_err(DialError::of_connect)?;
             let hello = adjust(self.hello().await.map_err(DialError::Other)?);
             match secure::initiate(stream, key, &hello).await {
                 Ok(session) => {

@@ -14,8 +14,9 @@ use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// Maximum number of concurrent lookups, each on its own thread.
@@ -24,6 +25,9 @@ const MAX_CONCURRENT: usize = 256;
 const MAX_CONCURRENT_UNRESPONSIVE: usize = MAX_CONCURRENT / 2;
 /// Maximum number of names tracked. Above it, all unresponsive marks are cleared.
 const MAX_TRACKED_NAMES: usize = 16_384;
+
+/// Time after which musl counts as slow. The hosts file and a working name server answer sooner.
+const HEAD_START: Duration = Duration::from_millis(500);
 
 /// Error resolving a name.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -62,7 +66,7 @@ struct NameLookup {
 pub async fn resolve(name: &str) -> ResolveResult {
     let mut receiver = start_lookup(name)?;
     let result = receiver.wait_for(Option::is_some).await.ok().and_then(|receiver| receiver.clone());
-    result.unwrap_or_else(|| Err(ResolveError::Unknown("the resolver thread failed".into())))
+    result.unwrap_or_else(thread_failed)
 }
 
 fn start_lookup(name: &str) -> Result<ResolveReceiver, ResolveError> {
@@ -72,12 +76,12 @@ fn start_lookup(name: &str) -> Result<ResolveReceiver, ResolveError> {
     };
     let owned_name = name.to_owned();
     let work = move || {
-        let found = look_up(&owned_name);
+        let found = look_up(&owned_name, |addresses| drop(sender.send_replace(Some(Ok(addresses.clone())))));
         LOOKUPS.lock().finish(&owned_name, &found);
         sender.send_replace(Some(found));
     };
     if let Err(error) = thread::Builder::new().name("resolver".into()).spawn(work) {
-        let error = ResolveError::Unknown(format!("failed to spawn a resolver thread: {error}"));
+        let error = spawn_error(error);
         LOOKUPS.lock().finish(name, &Err(error.clone()));
         return Err(error);
     }
@@ -124,16 +128,48 @@ impl PendingLookups {
     }
 }
 
-fn look_up(name: &str) -> ResolveResult {
-    match ask_system(name) {
-        Err(missing @ ResolveError::Missing(_)) if cfg!(target_env = "musl") => match search::find(name) {
-            Ok(addresses) => Ok(addresses.into()),
-            Err(DnsError::Missing | DnsError::BadName) => Err(missing),
-            Err(DnsError::TimedOut) => Err(ResolveError::Unknown("no name server responded".into())),
-            Err(DnsError::Other(cause)) => Err(ResolveError::Unknown(cause)),
-        },
-        result => result,
+/// Passes addresses to `publish` as soon as they are known, which can be long before it returns.
+fn look_up(name: &str, publish: impl Fn(&Arc<[IpAddr]>) + Sync) -> ResolveResult {
+    if cfg!(target_env = "musl") {
+        with_fallback(|| ask_system(name), || search::find(name), publish)
+    } else {
+        ask_system(name)
     }
+}
+
+/// Asks `system`, and also `search` if that fails or is slow. musl takes 5 s to report a failed name server,
+/// which is longer than most callers wait.
+fn with_fallback(
+    system: impl FnOnce() -> ResolveResult + Send,
+    search: impl FnOnce() -> Result<Vec<IpAddr>, DnsError>,
+    publish: impl Fn(&Arc<[IpAddr]>) + Sync,
+) -> ResolveResult {
+    let publish = &publish;
+    thread::scope(|scope| {
+        let (sender, receiver) = mpsc::sync_channel(1);
+        let ask = move || drop(sender.send(system().inspect(publish)));
+        thread::Builder::new().name("resolver".into()).spawn_scoped(scope, ask).map_err(spawn_error)?;
+        let early = receiver.recv_timeout(HEAD_START).ok();
+        if let Some(Ok(addresses)) = early {
+            return Ok(addresses);
+        }
+        let searched = search().map(Arc::<[IpAddr]>::from).inspect(publish);
+        match (early.or_else(|| receiver.recv().ok()).unwrap_or_else(thread_failed), searched) {
+            (Ok(addresses), _) | (_, Ok(addresses)) => Ok(addresses),
+            // If the system has failed, the name may still be in the hosts file.
+            (Err(error), Err(DnsError::Missing | DnsError::BadName)) => Err(error),
+            (_, Err(DnsError::TimedOut)) => Err(ResolveError::Unknown("no name server responded".into())),
+            (_, Err(DnsError::Other(cause))) => Err(ResolveError::Unknown(cause)),
+        }
+    })
+}
+
+fn spawn_error(error: io::Error) -> ResolveError {
+    ResolveError::Unknown(format!("failed to spawn a resolver thread: {error}"))
+}
+
+fn thread_failed() -> ResolveResult {
+    Err(ResolveError::Unknown("the resolver thread failed".into()))
 }
 
 fn ask_system(name: &str) -> ResolveResult {
@@ -168,6 +204,31 @@ mod tests {
         let found = resolve("localhost").await.unwrap();
         assert!(found.iter().all(IpAddr::is_loopback), "{found:?}");
         assert!(!LOOKUPS.lock().names.contains_key("localhost"), "the lookup has finished");
+    }
+
+    #[test]
+    fn the_search_follows_every_failure_of_the_system() {
+        let address = IpAddr::from([127, 0, 0, 2]);
+        let resolve = |system: ResolveResult, search| with_fallback(|| system, || search, |_| {});
+        let missing = || Err(ResolveError::Missing(String::new()));
+        let unknown = || Err(ResolveError::Unknown(String::new()));
+        for system in [missing(), unknown()] {
+            assert_eq!(*resolve(system, Ok(vec![address])).unwrap(), [address]);
+        }
+        assert!(matches!(resolve(missing(), Err(DnsError::Missing)), Err(ResolveError::Missing(_))));
+        assert!(matches!(resolve(missing(), Err(DnsError::TimedOut)), Err(ResolveError::Unknown(_))));
+        assert!(matches!(resolve(unknown(), Err(DnsError::Missing)), Err(ResolveError::Unknown(_))));
+    }
+
+    #[test]
+    fn a_slow_system_does_not_delay_the_result() {
+        let (sender, published) = mpsc::sync_channel(1);
+        let system = move || {
+            published.recv_timeout(Duration::from_secs(60)).expect("a result while the system is still asked");
+            Err(ResolveError::Unknown(String::new()))
+        };
+        let search = || Ok(vec![IpAddr::from([127, 0, 0, 2])]);
+        with_fallback(system, search, |_| sender.send(()).unwrap()).unwrap();
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Confirms that a name does not exist, by the rules of glibc.
+//! Resolves a name that musl has not found, by the rules of glibc.
 //!
 //! The static binary resolves with musl, which reports some existing names as missing. It applies no search
-//! domain to a name with a dot, ends its search at a domain that has the name without an address, believes
-//! the fastest name server, and trusts an NXDOMAIN for AAAA. Such a result would fail a working instance.
+//! domain to a name with `ndots` dots, ends its search at a domain that fails or has the name without an
+//! address, believes the fastest name server, and trusts an NXDOMAIN for AAAA.
 
 use super::dns::{self, DnsError, RESOLUTION_DELAY};
 use std::net::{IpAddr, SocketAddr};
@@ -36,8 +36,15 @@ fn full_names(settings: &str, name: &str) -> Vec<String> {
     });
     let domains = domains.filter(|_| !name.ends_with('.')).into_iter().flatten();
     let mut names: Vec<_> = domains.map(|domain| format!("{name}.{domain}")).collect();
-    names.insert(if name.contains('.') { 0 } else { names.len() }, name.to_owned());
+    names.insert(if name.matches('.').count() >= ndots(settings) { 0 } else { names.len() }, name.to_owned());
     names
+}
+
+/// Returns the number of dots from which a name is first tried as it is. Source: resolv.conf(5).
+fn ndots(settings: &str) -> usize {
+    let lines = settings.lines().filter_map(|line| line.trim_start().strip_prefix("options"));
+    let options = lines.flat_map(str::split_whitespace);
+    options.rev().find_map(|option| option.strip_prefix("ndots:")?.parse().ok()).unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -93,7 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn a_name_with_a_dot_is_tried_as_it_is_first() {
+    fn a_name_with_enough_dots_is_tried_as_it_is_first() {
+        assert_eq!(full_names("search c\noptions ndots:0", "a"), ["a", "a.c"]);
+        assert_eq!(full_names("search c\noptions ndots:0\noptions edns0 ndots:5", "a.b"), ["a.b.c", "a.b"]);
         assert_eq!(full_names(SETTINGS, "a.b"), ["a.b", "a.b.first.test", "a.b.corp.test"]);
         assert_eq!(full_names(SETTINGS, "a"), ["a.first.test", "a.corp.test", "a"]);
     }
