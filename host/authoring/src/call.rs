@@ -263,7 +263,8 @@ impl PluginCallArgs {
                     Err(verdict) => return Ok(Err(verdict)),
                 };
                 let mut target = synthetic_target(&address, port);
-                Arc::make_mut(&mut target).metadata.clone_from(&self.metadata);
+                let metadata: BTreeMap<_, _> = self.metadata.iter().cloned().collect();
+                Arc::make_mut(&mut target).metadata = metadata.into_iter().collect();
                 let state = self.state.clone().unwrap_or_default().into();
                 LiveCall::Check(CheckCall {
                     state,

@@ -2,8 +2,9 @@
 //!
 //! They are not global arguments of clap, which every command would accept, even one that ignores them.
 
-use crate::{Cli, help, suggestions};
-use clap::{Command, CommandFactory, FromArgMatches};
+use crate::{Cli, help, suggestions, warn};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 /// The long and the short name of each shared option. All take a value.
@@ -27,7 +28,30 @@ pub(crate) fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, cl
     let arguments = move_shared_options(&command, arguments.into_iter());
     let path = command_path(&command, &arguments);
     let matches = command.try_get_matches_from_mut(arguments);
-    Cli::from_arg_matches_mut(&mut matches.map_err(|error| suggestions::improve(error, &command, &path))?)
+    let mut matches = matches.map_err(|error| suggestions::improve(error, &command, &path))?;
+    ignored_pairs(&matches).into_iter().for_each(warn);
+    Cli::from_arg_matches_mut(&mut matches)
+}
+
+/// Describes the `KEY=VALUE` arguments that have no effect.
+fn ignored_pairs(matches: &ArgMatches) -> BTreeSet<String> {
+    if let Some((_, matches)) = matches.subcommand() {
+        return ignored_pairs(matches);
+    }
+    let mut warnings = BTreeSet::new();
+    // `--match` refuses a repeated key.
+    for id in matches.ids().map(clap::Id::as_str).filter(|id| *id != "conditions") {
+        let mut keys = BTreeSet::new();
+        for (key, _) in matches.try_get_many::<(String, String)>(id).ok().flatten().into_iter().flatten() {
+            if !keys.insert(key) {
+                warnings.insert(format!("{key} is given more than once, and only its last value counts"));
+            }
+            if id == "settings" && key == "type" {
+                warnings.insert(crate::arguments::IGNORED_TYPE.to_owned());
+            }
+        }
+    }
+    warnings
 }
 
 /// Returns the names of the commands with which `arguments` begin, after that of the program.

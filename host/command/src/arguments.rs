@@ -7,6 +7,9 @@ use muster_settings::parse_duration;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
+/// The warning about `type=…` among the settings of a plugin.
+pub const IGNORED_TYPE: &str = "the setting type is ignored: the plugin is named before its settings";
+
 pub fn deadline(text: &str) -> Result<Duration, String> {
     parse_duration(text)
         .filter(|time| !time.is_zero())
@@ -66,6 +69,9 @@ impl PluginSettingsArgs {
             Value::String(text) => text,
             other => other.to_string(),
         };
+        if self.pairs.iter().any(|(key, _)| key == "type") {
+            crate::warn(IGNORED_TYPE);
+        }
         let fields = self.to_object()?.into_iter().filter(|(key, _)| key != "type");
         Ok(fields.map(|(key, value)| (key, flat(value))).collect())
     }

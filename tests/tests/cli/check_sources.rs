@@ -19,7 +19,8 @@ fn timing_of_a_service_check_applies_and_stays_until_a_reset() {
     prints(&node, 2, "service check db TCP --interval 10ms", "must be from 1000ms");
     exits(&node, 0, "service check db TCP --interval 10s --timeout 1500ms --rise 2 --fall 4");
     prints(&node, 0, "explain instance db 127.0.0.1:1", "min-interval 10000ms");
-    exits(&node, 0, "service check db HTTP path=/a");
+    prints(&node, 0, "service check db HTTP type=TCP", "the setting type is ignored");
+    prints(&node, 0, "service check db HTTP path=/b path=/a", "path is given more than once");
     exits(&node, 0, "service check db --fall 5");
     let options = "--interval 10s --timeout 1500ms --rise 2 --fall 5";
     prints(&node, 0, "service show db", &format!("path=/a {options}"));
@@ -49,7 +50,10 @@ fn list_has_every_check_with_its_source() {
     assert_eq!(Vec::from_iter(exits(&node, 0, "check list").lines()), expected);
     assert_eq!(exits(&node, 0, "check list -n other*").lines().count(), 1);
     assert_eq!(exits(&node, 0, "check list --services -n pub*").lines().count(), expected.len() - 1);
-    let bindings = json(&node, "check list");
+    let output = exits(&node, 0, "check list -o json");
+    let (warning, lines): (Vec<_>, Vec<_>) = output.lines().partition(|line| line.contains("warning"));
+    assert!(warning.concat().contains("pass --services for the 4 other checks"), "{output}");
+    let bindings: serde_json::Value = serde_json::from_str(&lines.concat()).expect("JSON");
     assert_eq!(json!([bindings[0]["scope"]["service"], bindings[1]]), json!(["shop-*", null]));
     let first = &json(&node, "check list --services")[0];
     assert_eq!(json!([first["serviceName"], first["source"]["name"]]), json!(["named", "page"]));

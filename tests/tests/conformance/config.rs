@@ -432,6 +432,7 @@ fn the_extension_selects_the_syntax_and_otherwise_the_type() {
 
 #[test]
 fn labels_select_a_beta_release_and_explain_shows_it() {
+    node().post("/nacos/v3/admin/cs/config/gray").has(501, "grayLabels");
     let id = name("app");
     publish(&id, "for all", "");
     post_form(V1, &format!("dataId={id}&group=G&content=eu&grayLabels=region%3Deu")).is(200, "true");

@@ -5,7 +5,7 @@ use super::check_text::{
 };
 use crate::arguments::non_blank;
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, or_dash, rows};
+use crate::output::{OutputArgs, count, or_dash, rows};
 use crate::{Failure, warn};
 use muster_api::naming::{CheckBinding, CheckSourceKind, ListCheckBindings};
 use muster_api::views::{ListServiceSummaries, ServiceCheck};
@@ -26,7 +26,8 @@ pub(crate) struct CheckListArgs {
     /// Include removed bindings that `muster check undo` can restore
     #[arg(long)]
     all: bool,
-    /// List only the checks of services that come from no binding
+    /// List only the checks of services that come from no binding. Without it, JSON and YAML have only the
+    /// bindings
     #[arg(long, conflicts_with = "all")]
     services: bool,
     #[command(flatten)]
@@ -55,13 +56,18 @@ pub(super) async fn run(arguments: &CheckListArgs) -> Result<(), Failure> {
     let mut bindings = server.call(&ListCheckBindings {}).await?.data;
     bindings.retain(|binding| *all || binding.check.is_some());
     bindings.retain(|one| namespace.as_ref().is_none_or(|id| one.scope.clusters().namespace.matches(id)));
-    if output.print(&json!(bindings))? {
-        return Ok(());
-    }
     let mut checks = service_checks(server, namespace).await.unwrap_or_else(|failure| {
         warn(format!("only the bindings are listed: {failure}"));
         Vec::new()
     });
+    if output.print(&json!(bindings))? {
+        // Scripts rely on a list of bindings.
+        if !checks.is_empty() {
+            let others = count(checks.len(), "other check");
+            warn(format!("this format lists only the bindings; pass --services for the {others}"));
+        }
+        return Ok(());
+    }
     checks.sort_by_key(|one| one.check.source.kind);
     let (own, others) = checks.split_at(checks.partition_point(|one| one.check.is_stored()));
     let bound = bindings.iter().filter_map(binding_row);

@@ -9,6 +9,7 @@ use muster_protocols::http::reply::{self, HttpResponse};
 use muster_registry::http::V1_NAMING;
 
 const CONSOLE: &str = "this route of Nacos's console";
+const GRAY: &str = "this route for gray releases (publish with grayLabels, betaIps or tag instead)";
 const LOG_LEVELS: &str = "changing log levels over HTTP";
 
 /// Path prefixes of unsupported Nacos APIs, each with the name of its feature. The first match applies.
@@ -19,6 +20,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("/v2/core/ops/log", LOG_LEVELS),
     ("/v3/admin/core/ops/log", LOG_LEVELS),
     ("/v3/admin/core/plugin", "managing Nacos's Java plugins (`muster plugin list` shows Muster's own)"),
+    ("/v3/admin/cs/config/gray", GRAY),
     ("/v1/cs/", "this part of configuration management"),
     ("/v2/cs/", "this part of configuration management"),
     ("/v3/client/cs/", "this part of configuration management"),
