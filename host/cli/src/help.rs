@@ -17,7 +17,8 @@ const GROUPS: &[Group] = &[
         &[
             ("serve", OWN),
             ("init", OWN),
-            ("check-config, reload", "Validate a settings file, or have a running node apply it"),
+            ("check-config", OWN),
+            ("reload", OWN),
             ("lookup", OWN),
             ("backup, restore", "Back up all durable data, or restore it into a new node"),
             ("raft", OWN),

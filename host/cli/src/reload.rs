@@ -80,7 +80,8 @@ impl ReloadFile {
 
     fn write(&self) {
         let json = serde_json::to_vec(&self.record).map_err(io::Error::from);
-        if let Err(error) = json.and_then(|json| atomic_file::write(&self.path, &json, PRIVATE, Fsync::Never)) {
+        if let Err(error) = json.and_then(|json| atomic_file::write(&self.path, &json, PRIVATE, Fsync::Never))
+        {
             tracing::warn!(file = %self.path.display(), %error, "failed to record the state of reloads");
             self.remove();
         }
@@ -102,7 +103,8 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
     let number = pid.as_raw_nonzero().get();
     let path = discover_data_dir(config.as_deref()).map(|directory| directory.join(RECORD_FILE));
     let before = path.as_deref().and_then(ReloadRecord::read);
-    if let Some(other) = before.as_ref().map(|record| record.pid).filter(|other| *other != i64::from(number)) {
+    if let Some(other) = before.as_ref().map(|record| record.pid).filter(|other| *other != i64::from(number))
+    {
         return Err(Failure::usage(format!(
             "the node with these settings is process {other}, not {number}; no signal was sent"
         )));

@@ -103,6 +103,7 @@ async fn a_silent_address_does_not_hide_the_next() {
     while let Ok(stream) = std::net::TcpStream::connect_timeout(&addresses[0], Duration::from_millis(200)) {
         backlog.push(stream);
     }
-    let stream = tokio::time::timeout(TIMEOUT, connect::connect_any(addresses.into())).await.unwrap().unwrap();
+    let stream =
+        tokio::time::timeout(TIMEOUT, connect::connect_any(addresses.into())).await.unwrap().unwrap();
     assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
 }

@@ -62,13 +62,13 @@ pub use kinds::event_hook::Delivery;
 pub use kinds::health_check::{CheckRun, HealthCheck};
 pub use kinds::push_filter::PushFilter;
 pub use kinds::simulated_receiver::{SimulatedDelivery, SimulatedReceiver};
+pub use muster_client::resolver::{ResolveError, resolve};
 pub use muster_core::host_rule::{HostRule, InvalidHostRule, effective_hosts};
 pub use muster_core::plugin::{
     Descriptor, FoundMember, LookupResponse, Outcome, PluginKind, PluginLimitCaps, Selection, SettingError,
     Settings, Target, Verdict,
 };
 pub use net::proxy::{HttpProxy, InvalidProxy};
-pub use muster_client::resolver::{ResolveError, resolve};
 pub use net::target::{TargetAddresses, resolve_target};
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,

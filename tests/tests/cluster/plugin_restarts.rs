@@ -281,7 +281,7 @@ fn reload_waits_for_a_copied_plugin_and_reports_the_result_of_the_node() {
     node.write_settings(config.clone().append("[health.checks.own]\ntype = 'guest'\n"));
     reload(&node, node.id(), 1, "the node keeps its previous settings");
     reload(&node, i32::MAX.unsigned_abs(), 2, "no signal was sent");
-    write_plugin(&directory, CHECK, "does_nothing");
+    write_plugin(&directory, CHECK, "connects");
     reload(&node, node.id(), 0, "Reloaded");
     assert!(node.metric("muster_last_reload_successful") > 0.5);
 

@@ -7,9 +7,8 @@ use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, print_line, warn};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
-    ChangeEdit, ChangeRequest, ConfigRecordDetail,
-    ConfigTypeName, DeleteConfig, EditAction, ExplainConfig, GetConfig, GetConfigRecord, ProposeConfig,
-    PublishConfig, SubmitChange, WriteConfig,
+    ChangeEdit, ChangeRequest, ConfigRecordDetail, ConfigTypeName, DeleteConfig, EditAction, ExplainConfig,
+    GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, SubmitChange, WriteConfig,
 };
 use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;

@@ -4,16 +4,23 @@ use super::content::{REMOVED_KEY_WARNING, deleted, fetch_record, propose_deletio
 use super::write::{self, PublishArgs};
 use super::{ConfigKeyArgs, history, list};
 use crate::{Failure, eprint_line, print_line, warn};
-use muster_base::escape;
 use muster_api::common::Verbatim;
-use muster_api::configs::{ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, PublishConfig};
+use muster_api::configs::{
+    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, PublishConfig,
+};
+use muster_base::escape;
 use std::io::{self, IsTerminal};
 
 /// Maximum number of later changes that are named.
 const MAX_NAMED: usize = 10;
 
 /// Republishes the content and metadata from before change `number`, or deletes what it created.
-pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, yes: bool, how: &PublishArgs) -> Result<(), Failure> {
+pub(super) async fn roll_back(
+    config: &ConfigKeyArgs,
+    number: u64,
+    yes: bool,
+    how: &PublishArgs,
+) -> Result<(), Failure> {
     let ConfigRecordDetail { record, content, encrypted_data_key, ext_info, .. } =
         fetch_record(config, number).await?.data;
     if record.publish_type == ConfigPublishType::Gray {

@@ -224,7 +224,9 @@ mod tests {
     fn a_slow_system_does_not_delay_the_result() {
         let (sender, published) = mpsc::sync_channel(1);
         let system = move || {
-            published.recv_timeout(Duration::from_secs(60)).expect("a result while the system is still asked");
+            published
+                .recv_timeout(Duration::from_secs(60))
+                .expect("a result while the system is still asked");
             Err(ResolveError::Unknown(String::new()))
         };
         let search = || Ok(vec![IpAddr::from([127, 0, 0, 2])]);

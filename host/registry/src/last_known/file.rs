@@ -131,7 +131,15 @@ pub(super) struct ListFile {
 impl ListFile {
     /// Creates a writer whose first write replaces the file.
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, file: None, stored: ServiceMap::default(), bytes: 0, live_bytes: 0, warned_full: false, list_time: Millis(0) }
+        Self {
+            path,
+            file: None,
+            stored: ServiceMap::default(),
+            bytes: 0,
+            live_bytes: 0,
+            warned_full: false,
+            list_time: Millis(0),
+        }
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -1,13 +1,13 @@
 //! The `names` interface: DNS lookups of the names in settings that the manifest grants.
 
 use crate::bindings::since_v0_1_7::names::{Host, NameError, Service};
-use muster_client::resolver::dns::{self, DnsError};
 use crate::net::task::on_task;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
 use crate::trace::json::TraceValue;
+use muster_client::resolver::dns::{self, DnsError};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},

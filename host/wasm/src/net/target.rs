@@ -1,8 +1,8 @@
 //! Resolves the address of a health check's target.
 
 use super::last_pass;
-use muster_client::resolver::{ResolveError, resolve};
 use crate::sanitize::one_line;
+use muster_client::resolver::{ResolveError, resolve};
 use muster_core::network;
 use muster_core::plugin::{Outcome, Verdict};
 use muster_core::targets::{TargetAllowList, TargetDenied};

@@ -58,10 +58,9 @@ pub(super) async fn plan(
     let has_file =
         |one: &&ConfigSummary| files.items.contains_key(&(one.group_name.clone(), one.data_id.clone()));
     let with_betas: Vec<_> = summaries.iter().filter(|one| one.betas > 0).filter(has_file).collect();
-    let changed = files
-        .items
-        .into_iter()
-        .filter(|(key, (_, item))| new_types.contains_key(key) || stored.get(key) != Some(&md5_of(&item.content).to_string()));
+    let changed = files.items.into_iter().filter(|(key, (_, item))| {
+        new_types.contains_key(key) || stored.get(key) != Some(&md5_of(&item.content).to_string())
+    });
     let candidates =
         changed.map(|(key, file)| (key, Some(file))).chain(omitted.into_iter().map(|key| (key, None)));
 
