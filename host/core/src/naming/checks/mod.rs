@@ -13,6 +13,7 @@ mod busy_slots;
 mod capacity;
 mod concerns;
 mod deferred;
+mod early_opinions;
 mod facts;
 mod facts_state;
 mod fair_queue;
@@ -88,6 +89,8 @@ enum Timer {
     Commit(TargetId),
     /// The time by which a missed verdict is reported.
     Gap(TargetId),
+    /// A quarter of the timeout of a deciding probe, with the [tag](probe::ProbeTarget::run_tag) of that probe.
+    Suspicion(TargetId, u16),
 }
 
 /// The health checks of one node.
@@ -227,6 +230,7 @@ impl HealthChecks {
                         self.report_gap(now, id, subject);
                     }
                 }
+                Timer::Suspicion(id, run) => self.request_early_opinions(now, registry, id, run),
                 Timer::Commit(id) => self.commit_due(now, registry, id),
             }
         }

@@ -63,6 +63,11 @@ impl OpinionQueue {
     pub(super) const fn queued(&self) -> usize {
         self.requests.len()
     }
+
+    /// Returns whether a new request would be sent at once.
+    pub(super) const fn has_room(&self) -> bool {
+        self.queued() == 0 && self.in_flight < self.max_in_flight
+    }
 }
 
 impl HealthChecks {
@@ -80,15 +85,17 @@ impl HealthChecks {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
-        if let Some(probe) = self.probes.get_mut(id)
-            && probe
-                .opinion_request
-                .is_none_or(|pending| pending.deadline.time().is_some_and(|end| end <= now))
-        {
-            // A starting instance may pass before the opinions arrive, so they must not fail it.
-            let was_healthy = subject.is_healthy() && !probe.is_starting(now);
-            probe.opinion_request =
-                Some(OpinionRequest { deadline: OptionalDeadline::default(), was_healthy });
+        let Some(probe) = self.probes.get_mut(id) else { return true };
+        // A starting instance may pass before the opinions arrive, so they must not fail it.
+        let was_healthy = subject.is_healthy() && !probe.is_starting(now);
+        let request = OpinionRequest { deadline: OptionalDeadline::default(), was_healthy, is_early: false };
+        probe.opinion_request.take_if(|pending| pending.deadline.time().is_some_and(|end| end <= now));
+        if let Some(pending) = &mut probe.opinion_request {
+            if pending.is_early {
+                *pending = OpinionRequest { deadline: pending.deadline, ..request };
+            }
+        } else {
+            probe.opinion_request = Some(request);
             probe.next_review = now + REVIEW_INTERVAL;
             let job = check.job(id, subject, Millis(0), state.to_vec());
             let request = QueuedRequest { job, members, fingerprint: probe.fingerprint, queued_at: now };
@@ -170,7 +177,7 @@ impl HealthChecks {
         self.apply_opinions(now, registry, id, outcomes);
         for request in self.opinions.followers.remove(&id).unwrap_or_default() {
             let Some(pending) = self.pending(&request) else { continue };
-            if is_shareable {
+            if is_shareable || pending.is_early {
                 self.apply_opinions(now, registry, request.job.id, outcomes);
             } else {
                 pending.deadline = OptionalDeadline::default();

@@ -125,6 +125,12 @@ impl ProbeTarget {
         self.state.lateness = now.since(self.due);
     }
 
+    /// Tells its latest probe from the preceding ones.
+    pub(super) const fn run_tag(&self) -> u16 {
+        let [low, high, ..] = self.state.runs.to_le_bytes();
+        u16::from_le_bytes([low, high])
+    }
+
     /// Returns whether it is a newcomer that is probed often, and whose failures are expected.
     pub(super) fn is_starting(&self, now: Millis) -> bool {
         self.startup_end.time().is_some_and(|end| now < end)
@@ -154,6 +160,8 @@ pub(super) struct OpinionRequest {
     pub deadline: OptionalDeadline,
     /// The instance's health at the time of the request.
     pub was_healthy: bool,
+    /// Whether it precedes this member's own verdict. Until that is a failure, the responses do not count.
+    pub is_early: bool,
 }
 
 /// The action to take when a target's timer fires.
@@ -393,11 +401,14 @@ impl ProbeScheduler {
     }
 
     /// Records whether other members confirmed the failure. Returns the instance's health at the time of the
-    /// request, or `None` if none was sent.
+    /// request, or `None` if none was sent or it is still early.
     pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> Option<bool> {
         let probe = self.get_mut(id)?;
-        let OpinionRequest { was_healthy, .. } =
+        let OpinionRequest { was_healthy, is_early, .. } =
             probe.opinion_request.take_if(|request| request.deadline.time().is_some())?;
+        if is_early {
+            return None;
+        }
         if was_healthy && !confirmed {
             let state = &mut probe.state;
             let was_suppressed = state.damping.suppressed();

@@ -118,6 +118,7 @@ impl HealthChecks {
     /// Records that a probe only waits for its target, which lets another start.
     pub(in crate::naming) fn mark_probe_idle(&mut self, now: Millis, registry: &Registry, id: TargetId) {
         self.probes.mark_idle(id);
+        self.watch_waiting_probe(now, registry, id);
         self.start_queued(now, registry);
     }
 

@@ -20,6 +20,8 @@ struct Site {
     ports: Vec<u16>,
     /// Targets that let probes time out.
     dark: BTreeSet<u16>,
+    /// Targets that pass just before the timeout here, and are dark for the other members.
+    slow: BTreeSet<u16>,
     /// Whether the probes of dark targets stay busy, as those that wait in a scarce plugin instance do.
     dark_probes_stay_busy: bool,
     events: BTreeMap<u64, Vec<(TargetId, Event)>>,
@@ -49,6 +51,7 @@ impl Site {
             node: TestNode::new(NamingOptions { rules, probe_limits, ..NamingOptions::default() }),
             ports: Vec::new(),
             dark: BTreeSet::new(),
+            slow: BTreeSet::new(),
             dark_probes_stay_busy: false,
             events: BTreeMap::new(),
             asked: Vec::new(),
@@ -113,7 +116,11 @@ impl Site {
                         after(STEP, job.id, Event::Idle);
                     }
                     after(TIMEOUT, job.id, Event::Verdict(Outcome::Failed));
+                } else if self.slow.contains(&job.target.port) {
+                    after(STEP, job.id, Event::Idle);
+                    after(TIMEOUT - STEP, job.id, Event::Verdict(Outcome::Passed));
                 } else {
+                    after(STEP, job.id, Event::Idle);
                     after(STEP, job.id, Event::Verdict(Outcome::Passed));
                 }
             }
@@ -139,13 +146,23 @@ fn thousands_of_silent_targets_are_noticed_within_their_settings() {
     let mut site = Site::member(ProbeLimits { busy: 64, ..ProbeLimits::default() });
     (0..40).for_each(|service| drop(site.add(&service.to_string(), 100)));
     site.run_for(10_000);
+    assert_eq!(site.asked, []);
     site.dark = site.ports.iter().copied().step_by(2).collect();
-    site.run_for(INTERVAL + 2 * TIMEOUT + 100);
+    site.run_for(INTERVAL + TIMEOUT + TIMEOUT / 4 + 200);
     assert_eq!(site.unhealthy(), site.dark);
     site.dark.clear();
     site.run_for(INTERVAL + 100);
     assert_eq!(site.unhealthy(), site.dark);
     assert!(!site.is_late());
+}
+
+#[test]
+fn early_opinions_fail_no_target_that_passes_here() {
+    let mut site = Site::member(ProbeLimits::default());
+    site.slow = site.add("slow", 1).into_iter().collect();
+    site.run_for(60_000);
+    assert_eq!(site.unhealthy(), BTreeSet::new());
+    assert!((4..=6).contains(&site.asked.len()), "{} requests", site.asked.len());
 }
 
 #[test]
