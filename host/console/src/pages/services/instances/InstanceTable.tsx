@@ -4,6 +4,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { useApi } from '../../../api/query';
 import { InstanceStatus, instanceHealth } from '../../../health/HealthStatus';
 import { Strip, StripLegend } from '../../../health/Strip';
+import { failureText } from '../../../health/services';
 import { health } from '../../../health/text';
 import { address } from '../../../lib/format';
 import { hrefWith, useParam } from '../../../lib/router';
@@ -33,6 +34,17 @@ function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack, unready }: I
   );
 }
 
+function Cause({ cause }: Instance): JSX.Element {
+  const text = cause
+    ? failureText({ kind: cause.kind, code: cause.code ?? undefined, message: cause.message ?? undefined })
+    : '';
+  return (
+    <span class="secondary" title={text}>
+      {text}
+    </span>
+  );
+}
+
 function metadataText({ metadata }: Instance, separator: string): string {
   // The keys that SDKs add come last.
   return Object.entries(metadata)
@@ -51,6 +63,7 @@ export function InstanceTable({
   const strips = useMemo(() => new Map(history?.instances.map((item) => [instanceKey(item), item.strip])), [history]);
   const hasMetadata = useMemo(() => detail.instances.some((row) => Object.keys(row.metadata).length > 0), [detail]);
   const hasOrigins = useMemo(() => detail.instances.some(lacksClient), [detail]);
+  const hasCauses = useMemo(() => detail.instances.some((row) => row.cause), [detail]);
   const [selected] = useParam('instance');
   const [marked, setMarked] = useState(new Set<string>());
   const actions = useInstanceActions({ id, detail });
@@ -125,6 +138,7 @@ export function InstanceTable({
             cell: (row) => <InstanceStatus state={instanceHealth(row)} />,
           },
           { id: 'effective', title: t.clientsSee, width: selected ? 98 : 112, phone: 'below-right', cell: ClientsSee },
+          !selected && hasCauses && { id: 'cause', title: health.cause, phone: 'below', cell: Cause },
           !selected && hasOrigins && { id: 'origin', title: t.origin, width: 230, cell: Origin },
           !selected &&
             hasMetadata && {
@@ -139,7 +153,7 @@ export function InstanceTable({
           {
             id: 'strip',
             title: health.last24Hours,
-            width: !selected && hasMetadata && !hasOrigins ? 250 : undefined,
+            width: !selected && (hasMetadata || hasCauses) && !hasOrigins ? 250 : undefined,
             phone: 'below',
             cell: (row) => (
               <Strip
