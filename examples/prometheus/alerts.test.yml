@@ -161,6 +161,8 @@ tests:
         values: 1x12
       - series: muster_services_down{instance="a"}
         values: 1x5 12x7
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 1x5 12x7
     alert_rule_test:
       - eval_time: 2m
         alertname: MusterServiceDown
@@ -220,6 +222,8 @@ tests:
         values: _ 1x59 stale
       - series: muster_services_down{instance="a"}
         values: 0 1x59 0x5
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 0 1x59 0x5
     alert_rule_test:
       - {eval_time: 1m, alertname: MusterServiceDown, exp_alerts: []}
       - eval_time: 2m
@@ -267,6 +271,8 @@ tests:
         values: _ 1x4 stale
       - series: muster_services_down{instance="a"}
         values: 0x65
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 0x65
     alert_rule_test:
       - {eval_time: 5m, alertname: MusterManyServicesDown, exp_alerts: []}
       - eval_time: 60m
@@ -286,6 +292,8 @@ tests:
       - series: muster_service_down{instance="a", namespace="prod", group="G", service="reports"}
         values: _ 1x8 stale
       - series: muster_services_down{instance="a"}
+        values: 0x12
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
         values: 0x12
     alert_rule_test:
       - eval_time: 9m
@@ -308,6 +316,8 @@ tests:
       - series: muster_service_down{instance="a", namespace="prod", group="G", service="replicas-only"}
         values: 1x90
       - series: muster_services_down{instance="a"}
+        values: 3x90
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
         values: 3x90
     alert_rule_test:
       - eval_time: 90m
@@ -337,6 +347,8 @@ tests:
     input_series:
       - series: muster_services_down{instance="a"}
         values: 0x10
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 0x10
       - series: muster_unhealthy_instances{instance="a"}
         values: 0 30 30 0 2 2 2 0x3
     alert_rule_test:
@@ -351,6 +363,8 @@ tests:
       - series: muster_service_down{instance="a", namespace="prod", group="G", service="orders"}
         values: _ _ 1x5
       - series: muster_services_down{instance="a"}
+        values: 0 0 1x5
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
         values: 0 0 1x5
     alert_rule_test:
       - {eval_time: 2m, alertname: MusterServiceDown, exp_alerts: []}
@@ -370,6 +384,8 @@ tests:
         values: _ 1 stale
       - series: muster_services_down{instance="a"}
         values: 0 10 0x5
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 0 10 0x5
     alert_rule_test:
       - {eval_time: 1m45s, alertname: MusterServiceDown, exp_alerts: []}
       - {eval_time: 1m45s, alertname: MusterManyServicesDown, exp_alerts: []}
@@ -382,6 +398,8 @@ tests:
       - series: muster_health_unchecked{instance="a", namespace="prod", group="G", service="db"}
         values: 2x5
       - series: muster_services_down{instance="a"}
+        values: 0x5
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
         values: 0x5
     alert_rule_test:
       - eval_time: 5m
@@ -400,7 +418,11 @@ tests:
     input_series:
       - series: muster_services_down{instance="a"}
         values: 0x5
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 0x5
       - series: muster_services_down{instance="b"}
+        values: 0 stale
+      - series: muster_namespace_services_down{instance="b", namespace="prod"}
         values: 0 stale
       - series: muster_data_current{instance="b"}
         values: 1 0x4
@@ -417,7 +439,11 @@ tests:
         values: 1x3 stale
       - series: muster_services_down{instance="a"}
         values: 10 10 stale _ 10 10
+      - series: muster_namespace_services_down{instance="a", namespace="prod"}
+        values: 10 10 stale _ 10 10
       - series: muster_services_down{instance="b"}
+        values: 10x3 stale
+      - series: muster_namespace_services_down{instance="b", namespace="prod"}
         values: 10x3 stale
       - series: muster_writes_possible{instance="a"}
         values: 0x5
@@ -453,6 +479,33 @@ tests:
               summary: 10 services are down; look for a shared dependency or a wrong check binding
               runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
 
+  - name: previews and development raise no critical alert, and the other namespaces add up
+    interval: 1m
+    input_series:
+      - series: muster_services_down{instance="a"}
+        values: 28x4 36x5
+      - series: muster_namespace_services_down{instance="a", namespace="pr-123"}
+        values: 12x10
+      - series: muster_namespace_services_down{instance="a", namespace="dev"}
+        values: 12x10
+      - series: muster_namespace_services_down{instance="a", namespace="devices"}
+        values: 4x10
+      - series: muster_namespace_services_down{instance="b", namespace="devices"}
+        values: 4x10
+      - series: muster_namespace_services_down{instance="a", namespace="public"}
+        values: _x5 4x5
+      - series: muster_namespace_services_down{instance="b", namespace="prod"}
+        values: _x5 4x5
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MusterManyServicesDown, exp_alerts: []}
+      - eval_time: 7m
+        alertname: MusterManyServicesDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 12 services are down; look for a shared dependency or a wrong check binding
+              runbook: operations/troubleshooting.html#an-instance-is-unhealthy-or-missing
+
   # With honorLabels, only the series without their own `namespace` and `service` get the target's.
   - name: with the Prometheus Operator's target labels, an alert fires once and names the registered service
     interval: 1m
@@ -461,11 +514,15 @@ tests:
         values: 1x5
       - series: muster_services_down{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="infra", service="muster"}
         values: 10x5
+      - series: muster_namespace_services_down{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="prod", service="muster"}
+        values: 10x5
       - series: muster_health_unchecked{instance="a", job="muster", pod="muster-0", endpoint="http", namespace="prod", group="G", service="db"}
         values: 1x5
       - series: muster_service_down{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="prod", group="G", service="orders"}
         values: 1x5
       - series: muster_services_down{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="infra", service="muster"}
+        values: 10x5
+      - series: muster_namespace_services_down{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="prod", service="muster"}
         values: 10x5
       - series: muster_health_unchecked{instance="b", job="muster", pod="muster-1", endpoint="http", namespace="prod", group="G", service="db"}
         values: 1x5

@@ -184,8 +184,15 @@ groups:
           description: "Run `muster incidents -n {{ $labels.namespace }}`. If the service has no instances and is no longer needed, run `muster service retire {{ $labels.service }} -n {{ $labels.namespace }} --group {{ $labels.group }}`; add `--keep` if it regularly scales to zero."
 
       # Unlike the series of muster_service_down, this count leaves out services that were stopped in order.
+      # Adapt the pattern to the IDs of your namespaces that must wake nobody. The first term only supplies
+      # the labels of the target, which may have a `namespace` of its own.
       - alert: MusterManyServicesDown
-        expr: max without (instance, pod) (muster_services_down) >= 10
+        expr: >-
+          0 * max without (instance, pod) (muster_services_down)
+          + ignoring (namespace, service) group_left ()
+          sum without (namespace, exported_namespace, service) (max without (instance, pod) (
+            muster_namespace_services_down{namespace!~"dev|test|(pr|preview)-[0-9]+"}
+          )) >= 10
         for: 1m
         labels: {severity: critical}
         annotations:

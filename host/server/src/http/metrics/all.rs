@@ -46,6 +46,8 @@ metrics! { CURRENT:
         "Instances that are enabled and unhealthy, without standbys; absent while the data is not current";
     SERVICES_DOWN = Gauge "muster_services_down" []
         "Services that are down, unless they were stopped in order; absent while the data is not current";
+    NAMESPACE_SERVICES_DOWN = Gauge "muster_namespace_services_down" ["namespace"]
+        "`muster_services_down` by namespace, without zeros; the 1,000 largest";
     SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
         "Always 1: a service that is down; at most 1,000 services";
     PRIMARY_PROBLEM = Gauge "muster_service_primary_problem" ["namespace", "group", "service", "problem"]

@@ -6,9 +6,10 @@ use muster_core::ServiceKey;
 use muster_core::naming::{Protection, ServiceState};
 use muster_registry::http::survey::StateView;
 use muster_registry::naming::PublishedServices;
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of series of a metric that names services.
+/// Maximum number of series of a metric that names services or namespaces.
 const MAX_NAMED_SERVICES: usize = 1_000;
 
 #[derive(Default)]
@@ -16,8 +17,8 @@ pub(super) struct HealthTotals {
     unhealthy_instances: usize,
     /// Sorted, so that all members name the same ones.
     down: BTreeSet<ServiceKey>,
-    /// Those of `down` that were not stopped in order.
-    failed: usize,
+    /// The number of those that have failed, by namespace.
+    failed: BTreeMap<String, usize>,
     primary_problems: BTreeSet<(ServiceKey, &'static str)>,
 }
 
@@ -30,8 +31,9 @@ impl HealthTotals {
         for service in existing.chain(states.removed(|key| published.get(key).is_some())) {
             let state = states.of(&service);
             totals.unhealthy_instances += service.summary(Protection::Off, state).unhealthy();
-            if state == ServiceState::Down && totals.down.insert(service.key.clone()) {
-                totals.failed += usize::from(states.has_failed(&service));
+            let is_down = state == ServiceState::Down && totals.down.insert(service.key.clone());
+            if is_down && states.has_failed(&service) {
+                *totals.failed.entry(service.key.namespace().to_owned()).or_default() += 1;
             }
             if let Some(primary) = service.primary_status() {
                 let problems =
@@ -45,7 +47,13 @@ impl HealthTotals {
 
     pub(super) fn write(&self, scrape: &mut Scrape) {
         scrape.add_single(&all::UNHEALTHY, self.unhealthy_instances);
-        scrape.add_single(&all::SERVICES_DOWN, self.failed);
+        scrape.add_single(&all::SERVICES_DOWN, self.failed.values().sum::<usize>());
+        let mut namespaces: Vec<_> = self.failed.iter().collect();
+        namespaces.sort_by_key(|(_, count)| Reverse(**count));
+        let mut series = scrape.metric(&all::NAMESPACE_SERVICES_DOWN);
+        for (namespace, count) in namespaces.into_iter().take(MAX_NAMED_SERVICES) {
+            series.add(&[namespace.as_str()], *count);
+        }
         let mut series = scrape.metric(&all::SERVICE_DOWN);
         for service in self.down.iter().take(MAX_NAMED_SERVICES) {
             series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
