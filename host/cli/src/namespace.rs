@@ -8,7 +8,9 @@ use muster_api::namespaces::{
     CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, Namespace, UpdateNamespace,
 };
 use muster_api::naming::ListCheckBindings;
+use muster_api::views::ListServiceSummaries;
 use muster_command::namespaces::{describe_missing, select};
+use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 
 #[derive(Debug, clap::Subcommand)]
@@ -48,6 +50,8 @@ pub(crate) enum Command {
         description: Option<String>,
     },
     /// Delete a namespace that has no configurations and no services
+    ///
+    /// Ends the alerts about its services, also if it was never created.
     Delete {
         #[command(flatten)]
         target: NamespaceArgs,
@@ -128,6 +132,15 @@ impl NamespaceArgs {
         }
         Ok(found.clone())
     }
+
+    /// Returns whether the argument is the ID of a namespace, other than the default one, in which services
+    /// are shown. Those include the removed ones that are down.
+    async fn has_services(&self) -> bool {
+        let request =
+            ListServiceSummaries { namespace_id: Some(self.namespace.clone()), ..Default::default() };
+        canonical_namespace(&self.namespace) != PUBLIC
+            && self.server.call(&request).await.is_ok_and(|list| !list.data.services.is_empty())
+    }
 }
 
 async fn update(
@@ -147,7 +160,12 @@ async fn update(
 }
 
 async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), Failure> {
-    let request = DeleteNamespace { namespace_id: target.find().await?.id, force };
+    let namespace_id = match target.find().await {
+        Ok(found) => found.id,
+        Err(_) if target.has_services().await => target.namespace.clone(),
+        Err(failure) => return Err(failure),
+    };
+    let request = DeleteNamespace { namespace_id, force };
     target.server.call(&request).await?;
     print_line(&format!("Deleted namespace {}.", request.namespace_id));
     // The caller may lack the permission to list them. The status names them too.

@@ -13,6 +13,8 @@ pub const STARTUP_PERIOD: Millis = Millis::from_secs(120);
 pub const STARTUP_INTERVAL: Millis = Millis::from_secs(1);
 /// The time without a verdict after which a newcomer is listed, and an earlier pass no longer counts.
 pub const NO_VERDICT_TIMEOUT: Millis = Millis::from_secs(30);
+/// Maximum length of the reason in a newcomer's record, which every member stores.
+const MAX_REASON_BYTES: usize = 80;
 
 /// The state of a checked instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -97,6 +99,9 @@ pub(crate) struct Newcomer {
     pub readiness: bool,
     /// Whether a probe has failed. Only recorded under `--readiness`.
     pub has_failed: bool,
+    /// The code and message of that probe, separated by a space. Only recorded for an ephemeral instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<ArcStr>,
 }
 
 /// Whether the client of an instance is there.
@@ -213,6 +218,12 @@ impl CheckDetails {
         self.newcomer.as_ref().is_some_and(|new| new.has_failed && self.revision() == Some(&new.revision))
     }
 
+    /// Returns the code and message of the first failed probe of such a newcomer, if they are recorded.
+    pub fn unready_reason(&self) -> Option<(&str, &str)> {
+        let reason = self.newcomer.as_ref().filter(|_| self.is_known_unready())?.reason.as_deref()?;
+        Some(reason.split_once(' ').unwrap_or((reason, "")))
+    }
+
     /// Returns whether its check has given no verdict for [`NO_VERDICT_TIMEOUT`].
     pub fn lacks_verdicts(&self) -> bool {
         self.is_unverified && self.local.coverage.is_some()
@@ -264,6 +275,9 @@ impl CheckRecord {
                 if let Some(newcomer) = &mut details.newcomer {
                     newcomer.revision = revision.clone();
                     newcomer.has_failed = true;
+                    let reason = update.reason.as_deref();
+                    newcomer.reason =
+                        reason.map(|text| text[..text.floor_char_boundary(MAX_REASON_BYTES)].into());
                     details.is_unverified = false;
                 }
             }
@@ -339,7 +353,7 @@ pub struct CheckUpdate {
     pub registration: Option<u64>,
     /// The result.
     pub finding: Finding,
-    /// The reason of a recovery, for the health log.
+    /// The verdict behind a recovery, or behind the failed probe of an ephemeral newcomer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

@@ -36,6 +36,7 @@ pub mod persist;
 pub mod plugin;
 pub mod plugin_failure;
 pub mod primary;
+pub mod retirement;
 pub mod roles;
 pub mod rollout;
 pub mod scope;

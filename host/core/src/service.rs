@@ -11,6 +11,8 @@ pub const KEY_MAY_BE_EMPTY: &str = "muster.may-be-empty";
 /// Service metadata key. Limits [`KEY_MAY_BE_EMPTY`] to a service that has become empty by this time, in
 /// milliseconds since the Unix epoch, so that a retirement hides no crash of providers that return.
 pub const KEY_EMPTY_BY: &str = "muster.may-be-empty.by";
+/// Service metadata key: when [`KEY_MAY_BE_EMPTY`] was last declared, in milliseconds since the Unix epoch.
+pub const KEY_RETIRED_AT: &str = "muster.may-be-empty.at";
 
 /// Metadata key of a service cluster: whether its check probes instances that are registered in a batch.
 pub const KEY_BATCHES: &str = "muster.check.batches";

@@ -55,6 +55,15 @@ impl Events {
         }
         events
     }
+
+    /// Notes the retirements in `changes`. No snapshot may show one that a deletion follows at once.
+    pub fn follow_service_rows(&self, changes: &[RowChange]) {
+        for RowChange { key, row } in changes {
+            if let (RowKey::Service(service), Some(Row::Service(row))) = (key, row) {
+                self.history_mut().follow_service_row(service, row);
+            }
+        }
+    }
 }
 
 fn access_subject(key: &AccessKey) -> Option<Subject> {

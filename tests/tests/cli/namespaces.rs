@@ -26,8 +26,9 @@ fn namespaces_are_created_updated_and_deleted() {
     for (argument, reason) in
         [("dev", "never created"), ("Dev", "has the ID Dev"), ("public", "default namespace")]
     {
-        prints(&node, 1, &format!("namespace delete {argument}"), reason);
         prints(&node, 1, &format!("namespace update {argument} --name x"), reason);
+        let reason = if argument == "dev" { "still has 1 service" } else { reason };
+        prints(&node, 1, &format!("namespace delete {argument}"), reason);
     }
 }
 

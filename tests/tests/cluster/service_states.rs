@@ -7,7 +7,7 @@ use muster_tests::grpc::SETUP;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::requests::register;
 use muster_tests::target::HttpTarget;
-use muster_tests::wait::ensure;
+use muster_tests::wait::{Stopwatch, ensure};
 use muster_tests::webhook::Receiver;
 use muster_tests::{Cluster, Config, Grpc, Node, eventually};
 use serde_json::{Value, json};
@@ -46,14 +46,17 @@ const fn case(service: &'static str, state: &'static str, has_failed: bool, even
     Case { service, state, has_failed, events }
 }
 
-const CASES: [Case; 13] = [
+const CASES: [Case; 16] = [
     case("crashed", "down", true, 1),
     case("stopped-while-subscribed", "down", false, 1),
     case("finished-job", "idle", false, 1),
     case("scaled-to-zero", "idle", false, 1),
     case("retired-job", "idle", false, 1),
     case("never-registered", "idle", false, 0),
+    case("deleted-after-crash", "idle", false, 1),
     case("app-broken-release", "down", true, 1),
+    case("app-failed-then-stopped", "down", true, 1),
+    case("app-stopped-then-starting", "starting", false, 1),
     case("app-cold-start", "starting", false, 0),
     case("app-rolling", "working", false, 0),
     case("db-weightless", "down", true, 1),
@@ -222,10 +225,21 @@ fn every_view_of_every_member_shows_the_same_state() {
         register(node, service, "127.0.0.1", target.port, &format!("&ephemeral=false&weight={weight}"));
     }
     let start = |service| Provider::start(node, "public", service, old.port);
-    let ending = ["crashed", "stopped-while-subscribed", "finished-job", "scaled-to-zero", "retired-job"];
-    let [crashed, stopped, job, scaled, retired] = ending.map(start);
-    let [replaced, rolled] = ["app-broken-release", "app-rolling"].map(start);
-    let preview = Provider::start(node, "preview", "crashed", old.port);
+    let ending = [
+        "crashed",
+        "stopped-while-subscribed",
+        "finished-job",
+        "scaled-to-zero",
+        "retired-job",
+        "deleted-after-crash",
+    ];
+    let [crashed, stopped, job, scaled, retired, deleted] = ending.map(start);
+    let [replaced, rolled, restarted] =
+        ["app-broken-release", "app-rolling", "app-stopped-then-starting"].map(start);
+    let sick = Provider::start(node, "public", "app-failed-then-stopped", failing.port);
+    // Nobody has created the second namespace.
+    let [preview, pull_request] =
+        ["preview", "pr-123"].map(|id| Provider::start(node, id, "crashed", old.port));
     let consumer = Grpc::connect(node.grpc()).set_up(SETUP);
     for service in ["stopped-while-subscribed", "scaled-to-zero", "never-registered", "app-cold-start"] {
         consumer.subscribe(service, "");
@@ -236,16 +250,37 @@ fn every_view_of_every_member_shows_the_same_state() {
     let _cold = Provider::start(node, "public", "app-cold-start", broken.port);
     let _rolling = Provider::start(node, "public", "app-rolling", new.port);
     wait("app-rolling", &new);
+    wait("app-failed-then-stopped", &failing);
+    wait("app-broken-release", &old);
+    wait("app-stopped-then-starting", &old);
+    failing.set_status(500);
+    wait_observed(&cluster, "serviceName=app-failed-then-stopped", 0);
+    let failed_at = Stopwatch::start();
+    let _broken = Provider::start(node, "public", "app-broken-release", broken.port);
+    eventually(DEADLINE, || {
+        cluster.all().try_for_each(|node| {
+            let page = node.get("/nacos/v3/admin/muster/services/detail?serviceName=app-broken-release").body;
+            ensure(page.contains("status 503"), || page)
+        })
+    });
     ending.iter().for_each(|service| wait_observed(&cluster, &format!("serviceName={service}"), 1));
 
-    [crashed, preview, retired].into_iter().for_each(Provider::crash);
-    [stopped, job, scaled, replaced, rolled].into_iter().for_each(Provider::stop);
-    wait_observed(&cluster, "serviceName=app-broken-release", 0);
-    let _broken = Provider::start(node, "public", "app-broken-release", broken.port);
-    failing.set_status(500);
+    [crashed, preview, pull_request, retired, deleted].into_iter().for_each(Provider::crash);
+    [stopped, job, scaled, replaced, rolled, restarted].into_iter().for_each(Provider::stop);
+    wait_observed(&cluster, "serviceName=app-stopped-then-starting", 0);
     former_primary.set_status(500);
     ending.iter().for_each(|service| wait_for_cleanup(&cluster, service));
     cli(node, "namespace delete preview --force");
+    eventually(DEADLINE, || {
+        let metrics = node.get("/metrics").body;
+        ensure(metrics.contains("muster_namespace_services_down{namespace=\"pr-123\"} 1\n"), || metrics)
+    });
+    cli(cluster.node(1), "namespace delete pr-123");
+    cli(cluster.node(2), "service delete deleted-after-crash");
+    // The rule under test is this duration.
+    failed_at.sleep_until(Duration::from_secs(11));
+    sick.stop();
+    let _starting = Provider::start(node, "public", "app-stopped-then-starting", broken.port);
     eventually(DEADLINE, || {
         let text = cli(cluster.node(1), "incidents");
         ensure(text.contains("muster service retire -n public scaled-to-zero"), || text)
@@ -266,6 +301,13 @@ fn every_view_of_every_member_shows_the_same_state() {
             ensure(count == case.events, || format!("{count} events for {}: {events:?}", case.service))
         })
     });
+    let messages = json!(receiver.events()).to_string();
+    for expected in [
+        "finished-job (public/DEFAULT_GROUP) was stopped\"",
+        "app-broken-release (public/DEFAULT_GROUP) has no healthy instance left: status 503; 0 of 1 healthy",
+    ] {
+        assert!(messages.contains(expected), "{expected}: {messages}");
+    }
     let scaled = start("scaled-to-zero");
     wait_observed(&cluster, "serviceName=scaled-to-zero", 1);
     scaled.stop();

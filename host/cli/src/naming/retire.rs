@@ -7,12 +7,11 @@ use muster_api::naming::ServiceContents;
 use muster_api::overview::ListIncidents;
 use muster_api::views::{GetServiceDetail, ServiceSummary};
 use muster_command::service_client::{Request, ServiceClient};
-use muster_core::service::{KEY_EMPTY_BY, KEY_KEEP, KEY_MAY_BE_EMPTY};
+use muster_core::retirement::CLOCK_MARGIN;
+use muster_core::service::{KEY_EMPTY_BY, KEY_KEEP, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT};
 
 /// Milliseconds in which the remaining instances of a retired service may stop.
 const STOP_TIME: u64 = 600_000;
-/// Milliseconds by which another member may date the last stop later than this one.
-const CLOCK_MARGIN: u64 = 5_000;
 
 pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure> {
     let client = service.client().await?;
@@ -30,13 +29,15 @@ pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure
     state.metadata.insert(KEY_MAY_BE_EMPTY.into(), "true".into());
     state.metadata.extend(keep.then(|| (KEY_KEEP.into(), "true".into())));
     let is_permanent = keep || was_permanent;
+    let now = node_time(&client).await?;
+    state.metadata.insert(KEY_RETIRED_AT.into(), now.to_string());
     if !is_permanent {
-        let limit = node_time(&client).await? + if is_running { STOP_TIME } else { CLOCK_MARGIN };
+        let limit = now + if is_running { STOP_TIME } else { CLOCK_MARGIN.0 };
         state.metadata.insert(KEY_EMPTY_BY.into(), limit.to_string());
     }
     client.send(&Request::save_service(&state, exists)).await?;
     let condition = match (is_permanent, is_running) {
-        (true, _) => "whenever it has no instances",
+        (true, _) => "whenever it has no instances, unless they had been failing",
         (false, true) => "if its instances stop within ten minutes",
         (false, false) => "until a provider registers",
     };

@@ -228,6 +228,13 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
         );
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }
+    let services = &call.app.services;
+    let is_undeclared = canonical_namespace(id) != PUBLIC && !exists(call);
+    if is_undeclared && (services.has_lapses(id) || services.namespaces().contains(id)) {
+        // The removal of its row is what ends the outages of its services at every member.
+        let row = Namespace { name: id.into(), description: None };
+        call.app.configs.change_namespace(id.to_owned(), NamespaceOp::Create(row)).await?;
+    }
     Ok(call.app.configs.change_namespace(id.to_owned(), NamespaceOp::Delete).await.map(drop)?)
 }
 

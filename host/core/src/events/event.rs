@@ -40,6 +40,8 @@ pub enum Subject {
         cause: Option<Cause>,
         /// The verdict, if that was a check.
         reason: Option<Reason>,
+        /// Whether it is down only because it was stopped in order.
+        is_stop: bool,
     },
     /// A member, by address.
     Member(Box<str>),

@@ -53,7 +53,7 @@ fn naming_subject(kind: EventKind) -> Subject {
     let has_reason = cause == Some(Cause::Check) || kind == EventKind::ServiceUnchecked;
     let reason = has_reason.then(|| Reason::new("http.status", MESSAGE));
     if kind.as_str().starts_with("service") {
-        return Subject::Service { service, counts, cause, reason };
+        return Subject::Service { service, counts, cause, reason, is_stop: false };
     }
     let instance = |role: &str, weight| {
         let metadata = [("role".to_owned(), role.to_owned())].into_iter().collect();

@@ -13,6 +13,8 @@ use super::track::{Counts, HealthState, Track};
 use crate::hash::KeyedState;
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
+use crate::retirement::Retirement;
+use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::BuildHasher;
@@ -235,6 +237,16 @@ impl HealthHistory {
         }
         self.lapses.delete_namespace(now, namespace);
         self.losses.forget_namespace(namespace);
+    }
+
+    /// Follows the committed row of a service, whose metadata may retire it.
+    pub fn follow_service_row(&mut self, service: &ServiceKey, row: &ServiceMetadata) {
+        self.lapses.follow_row(service, Retirement::of(&row.metadata));
+    }
+
+    /// Returns whether a service of the namespace has a lapse.
+    pub fn has_lapses_in(&self, namespace: &str) -> bool {
+        self.lapses.has_any_in(namespace)
     }
 
     pub(super) fn forget_losses(&mut self, service: &ServiceKey) {

@@ -35,4 +35,6 @@ pub use services::{ServiceTracker, ServiceUpdate};
 pub use track::{BUCKET, BUCKETS, Counts, HealthState, Strip, Track, window_start};
 
 #[cfg(test)]
+mod outage_tests;
+#[cfg(test)]
 mod tests;

@@ -42,7 +42,11 @@ impl PrimaryTracker {
             let reason = (!named.is_empty()).then(|| Reason::new("", &named.join(", ")));
             let service = service.clone();
             let counts = Counts::of(&snapshot.instances);
-            Event { at, kind, subject: Subject::Service { service, counts, cause: None, reason } }
+            Event {
+                at,
+                kind,
+                subject: Subject::Service { service, counts, cause: None, reason, is_stop: false },
+            }
         })
     }
 }

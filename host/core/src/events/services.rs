@@ -7,11 +7,11 @@ use super::lapses::Sighting;
 use super::losses::MIN_REPLACED_AGE;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
-use super::track::{Counts, HealthState};
+use super::track::{Counts, HealthState, Track};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::instance_health::Health;
-use crate::naming::{HealthCounts, InstanceList, ServiceSnapshot, ServiceState};
+use crate::naming::{HealthCounts, InstanceList, LapseOutcome, LapseReport, ServiceSnapshot, ServiceState};
 use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,14 +101,17 @@ impl ServiceTracker {
             self.services.get(service).map(|(snapshot, tally)| (snapshot, *tally)).unzip();
         let tally = tally.unwrap_or_default();
         let mut pass = Pass::new(now, service, tally.counts, tally, history);
-        pass.update_service(Sighting {
+        let seen = Sighting {
             counts: tally.health,
             had_instances: false,
             has_lost: false,
-            may_be_empty_by: snapshot.and_then(|snapshot| snapshot.may_be_empty_by()),
+            down_for: Millis(0),
+            retirement: snapshot.and_then(|snapshot| snapshot.retirement()),
+            is_newly_retired: false,
             is_ephemeral: snapshot.map(|snapshot| snapshot.ephemeral),
             is_current: !self.is_behind,
-        });
+        };
+        pass.update_service(seen, snapshot.map(|snapshot| &**snapshot));
         let events = pass.events;
         if snapshot.is_none() {
             history.remove_service(now, service);
@@ -154,6 +157,9 @@ impl ServiceTracker {
         for new in arrivals.filter_map(|(_, new)| *new) {
             history.arrive(now, service, new, now.since(founded_at) < MIN_REPLACED_AGE);
         }
+        let is_emptying = health.is_empty() && !before.health.is_empty();
+        let down_for =
+            if is_emptying { down_for(now, history.service(service), old_list) } else { Millis(0) };
         let mut pass = Pass::new(now, service, counts, before, history);
         for difference in &differences {
             match *difference {
@@ -163,14 +169,18 @@ impl ServiceTracker {
                 (None, None) => {}
             }
         }
-        pass.update_service(Sighting {
+        let retirement = new.or(old).and_then(ServiceSnapshot::retirement);
+        let seen = Sighting {
             counts: health,
             had_instances: !before.health.is_empty(),
             has_lost: pass.lost.is_some(),
-            may_be_empty_by: new.or(old).and_then(ServiceSnapshot::may_be_empty_by),
+            down_for,
+            retirement,
+            is_newly_retired: retirement != old.and_then(ServiceSnapshot::retirement),
             is_ephemeral: new.or(old).map(|snapshot| snapshot.ephemeral),
             is_current: !self.is_behind,
-        });
+        };
+        pass.update_service(seen, new);
         let [old_metadata, new_metadata] =
             [old, new].map(|side| side.and_then(|snapshot| snapshot.metadata.as_ref()));
         if old_metadata != new_metadata || (differences.is_empty() && old.is_some() != new.is_some()) {
@@ -186,6 +196,26 @@ impl ServiceTracker {
         }
         events
     }
+}
+
+/// Returns for how long a service with this `track` has been down before its last `instances` left.
+fn down_for(now: Millis, track: Track, instances: &InstanceList) -> Millis {
+    let Some(since) = track.since().filter(|_| track.state() == HealthState::Unhealthy) else {
+        return Millis(0);
+    };
+    // A client that sends heartbeats is listed for a while after its process has ended, and a check fails too.
+    let is_silent =
+        |one: &&Arc<Instance>| one.is_in_service() && one.ephemeral && one.health() == Health::ReportedDown;
+    let silence = instances.iter().filter(is_silent).map(|one| one.delete_timeout()).max();
+    now.since(since).since(silence.unwrap_or_default())
+}
+
+/// Returns why the starting instances of a service do not work.
+fn unready_reason(snapshot: Option<&ServiceSnapshot>) -> Reason {
+    let instances = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
+    let recorded = instances.filter(|one| one.is_in_service()).find_map(|one| one.check.unready_reason());
+    let (code, message) = recorded.unwrap_or(("", "no instance has passed its check"));
+    Reason::new(code, message)
 }
 
 /// One observation of one service.
@@ -308,9 +338,10 @@ impl<'a> Pass<'a> {
     }
 
     /// Follows the state of the service in its lapse, its track and its events.
-    fn update_service(&mut self, seen: Sighting) {
+    fn update_service(&mut self, seen: Sighting, snapshot: Option<&ServiceSnapshot>) {
         let now = self.now;
-        if self.history.lapses.follow(now, self.service, seen) {
+        let outcome = self.history.lapses.follow(now, self.service, seen);
+        if matches!(outcome, Some(LapseOutcome::Retired | LapseOutcome::Stopped)) {
             self.history.forget_losses(self.service);
         }
         let lapses = &mut self.history.lapses;
@@ -319,25 +350,41 @@ impl<'a> Pass<'a> {
         };
         // Every last instance is an event, but an orderly stop leaves no mark in the history.
         let is_down = state(true, seen.is_current) == ServiceState::Down;
-        let recorded = HealthState::of_service(state(false, true));
-        let mut lapse = lapses.get_mut(self.service);
-        let was_reported = lapse.as_deref().map(|lapse| lapse.is_reported);
-        lapse.iter_mut().for_each(|lapse| lapse.is_reported |= is_down);
-        self.record_state(recorded);
+        let unsubscribed = state(false, true);
+        let lapse = lapses.get_mut(self.service);
+        let was_stopped = lapse.as_deref().is_some_and(|lapse| lapse.outcome == Some(LapseOutcome::Stopped));
+        let report = match is_down {
+            false => LapseReport::Nothing,
+            true if was_stopped && unsubscribed != ServiceState::Down => LapseReport::Stop,
+            true => LapseReport::Failure,
+        };
+        let reported = lapse.map(|lapse| {
+            let earlier = lapse.report;
+            lapse.report = earlier.max(report);
+            earlier
+        });
+        self.record_state(HealthState::of_service(unsubscribed));
 
         let track = self.history.service_mut(self.service);
-        let has_gone_down = is_down && !was_reported.unwrap_or(track.has_failed);
+        let has_gone_down = reported.map_or(is_down && !track.has_failed, |reported| report > reported);
         let has_recovered = track.has_failed && seen.counts.working > 0;
-        track.has_failed = (track.has_failed || is_down || was_reported == Some(true)) && !has_recovered;
+        let was_reported = reported > Some(LapseReport::Nothing);
+        track.has_failed = (track.has_failed || is_down || was_reported) && !has_recovered;
         let [failure, recovery] = std::mem::take(&mut self.last);
-        let (kind, last) = match (has_gone_down, has_recovered) {
-            (true, _) => (EventKind::ServiceDown, failure),
-            (_, true) => (EventKind::ServiceUp, recovery),
-            _ => return,
-        };
-        let is_by_check = self.has_new_pass || (has_gone_down && seen.counts.starting > 0);
-        let (cause, reason) = last.unwrap_or((if is_by_check { Cause::Check } else { Cause::Request }, None));
-        self.push_service(kind, Some(cause), reason);
+        if has_gone_down {
+            let is_stop = report == LapseReport::Stop;
+            let unready = (seen.counts.starting > 0 && !is_stop).then(|| unready_reason(snapshot));
+            let cause = if self.has_new_pass || unready.is_some() { Cause::Check } else { Cause::Request };
+            let (cause, reason) = failure.unwrap_or((cause, unready));
+            let counts = Counts { total: self.counts.total + seen.counts.starting, ..self.counts };
+            let service = self.service.clone();
+            let subject = Subject::Service { service, counts, cause: Some(cause), reason, is_stop };
+            self.events.push(Event { at: now, kind: EventKind::ServiceDown, subject });
+        } else if has_recovered {
+            let cause = if self.has_new_pass { Cause::Check } else { Cause::Request };
+            let (cause, reason) = recovery.unwrap_or((cause, None));
+            self.push_service(EventKind::ServiceUp, Some(cause), reason);
+        }
     }
 
     fn record_state(&mut self, state: HealthState) {
@@ -372,7 +419,8 @@ impl<'a> Pass<'a> {
     }
 
     fn push_service(&mut self, kind: EventKind, cause: Option<Cause>, reason: Option<Reason>) {
-        let subject = Subject::Service { service: self.service.clone(), counts: self.counts, cause, reason };
+        let service = self.service.clone();
+        let subject = Subject::Service { service, counts: self.counts, cause, reason, is_stop: false };
         self.events.push(Event { at: self.now, kind, subject });
     }
 }

@@ -15,7 +15,7 @@ impl Event {
         let sentence = format!("{} {}", self.subject_text(), self.predicate());
         let counts = match &self.subject {
             Subject::Instance(InstanceEvent { counts, cause: Some(_), .. })
-            | Subject::Service { counts, cause: Some(_), .. } => Some(counts),
+            | Subject::Service { counts, cause: Some(_), is_stop: false, .. } => Some(counts),
             _ => None,
         };
         let counts = counts.map(|Counts { healthy, total }| format!("; {healthy} of {total} healthy"));
@@ -64,6 +64,9 @@ impl Event {
             EventKind::InstanceHealthy | EventKind::ServiceUp => "has recovered",
             EventKind::InstanceAdded => "was registered",
             EventKind::InstanceRemoved => "was removed",
+            EventKind::ServiceDown if matches!(self.subject, Subject::Service { is_stop: true, .. }) => {
+                "was stopped"
+            }
             EventKind::ServiceDown => "has no healthy instance left",
             EventKind::ServiceNoPrimary => "has no confirmed primary",
             EventKind::ServiceMultiplePrimaries => "has more than one primary",

@@ -201,8 +201,12 @@ impl Night {
             );
             if warms_up {
                 let check = new.check.with(|check| {
-                    check.newcomer =
-                        Some(Newcomer { revision: "a".into(), readiness: false, has_failed: false });
+                    check.newcomer = Some(Newcomer {
+                        revision: "a".into(),
+                        readiness: false,
+                        has_failed: false,
+                        reason: None,
+                    });
                     check.local.coverage = Some(Coverage {
                         hides_failures: true,
                         revision: "a".into(),

@@ -33,7 +33,8 @@ impl Naming {
             details.registration = Some(details.registration.map_or(now.0, |last| last.wrapping_add(1)));
         } else if instance.ephemeral || coverage.readiness {
             let revision = coverage.revision.clone();
-            details.newcomer = Some(Newcomer { revision, readiness: coverage.readiness, has_failed: false });
+            details.newcomer =
+                Some(Newcomer { revision, readiness: coverage.readiness, has_failed: false, reason: None });
             details.registration = Some(now.0);
         }
         // The failure of an ephemeral instance is in its overlay.

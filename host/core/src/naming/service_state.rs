@@ -3,14 +3,12 @@
 //! A service is down from losing its last working instance until one works. Only the instances that are
 //! [in service](Instance::is_in_service) count, also for whether a service is empty.
 
+use super::lapse::Lapse;
 use crate::instance::Instance;
 use crate::instance_health::Health;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-
-/// The time for which a service without instances counts as down.
-pub const OUTAGE_MEMORY: Millis = Millis::from_secs(3_600);
 
 /// The number of a service's instances in each [`Health`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,25 +62,6 @@ impl HealthCounts {
     }
 }
 
-/// The time in which a service has had no working instance. Times count from the Unix epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lapse {
-    /// Its start. For a service that starts from nothing, that is `grace_end`.
-    pub since: Millis,
-    /// Until then, instances that have yet to pass are not an outage by themselves.
-    pub grace_end: Millis,
-    /// When the last instance left without deregistering.
-    pub lost_at: Option<Millis>,
-    /// Since when the service has been empty.
-    pub emptied_at: Option<Millis>,
-    /// The kind of the service, which outlasts its removal.
-    pub is_ephemeral: bool,
-    /// Whether the service is empty, and its metadata allows that.
-    pub is_excused: bool,
-    /// Whether `service.down` was reported for it.
-    pub is_reported: bool,
-}
-
 /// The state of a service.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema, strum::IntoStaticStr,
@@ -108,23 +87,15 @@ pub enum ServiceState {
 
 impl ServiceState {
     /// Decides the state. `is_current` is that of the member's [fitness](crate::cluster::fitness::Fitness).
-    ///
-    /// Subscriptions only tell an outage from a retirement, and for a limited time: applications stay
-    /// subscribed until they end, and readers of DNS or plain HTTP never subscribe.
     pub fn of(
         now: Millis,
         counts: HealthCounts,
         lapse: Option<&Lapse>,
         is_subscribed: bool,
-        may_be_empty: bool,
         is_current: bool,
     ) -> Self {
         // After an outage, only a pass shows that it is over.
         let works = counts.working > 0 || (counts.pending > 0 && lapse.is_none());
-        let is_recent = |time: Millis| now.since(time) < OUTAGE_MEMORY;
-        let has_crashed = lapse.is_some_and(|lapse| lapse.lost_at.is_some_and(is_recent));
-        let is_missed = is_subscribed
-            && lapse.is_some_and(|lapse| now >= lapse.since && lapse.emptied_at.is_none_or(is_recent));
         let is_overdue = lapse.is_some_and(|lapse| now >= lapse.grace_end);
         match counts {
             _ if !is_current => Self::Unknown,
@@ -132,8 +103,7 @@ impl ServiceState {
             _ if works => Self::Working,
             HealthCounts { blind: 1.., .. } => Self::Unknown,
             HealthCounts { failing: 1.., .. } | HealthCounts { standby: 1.., .. } => Self::Down,
-            _ if counts.is_empty() && may_be_empty => Self::Idle,
-            _ if has_crashed || is_missed => Self::Down,
+            _ if lapse.is_some_and(|lapse| lapse.is_outage(now, is_subscribed)) => Self::Down,
             _ if counts.is_empty() => Self::Idle,
             _ if is_overdue => Self::Down,
             _ => Self::Starting,

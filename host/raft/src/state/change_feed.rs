@@ -16,6 +16,9 @@ const LOAD_BATCH_ROWS: usize = 1_000;
 pub trait RowObserver: Send + Sync {
     /// Called with changed rows. Must not block.
     fn changed(&self, changes: Vec<RowChange>);
+
+    /// Sees the changes of an entry that go to the naming loop, which may merge those of several entries.
+    fn naming_changed(&self, _changes: &[RowChange]) {}
 }
 
 /// The row changes of a committed entry.
@@ -183,6 +186,7 @@ impl ChangePublisher {
                 if !observed.is_empty() {
                     observer.changed(observed);
                 }
+                observer.naming_changed(&naming);
                 naming
             }
         };

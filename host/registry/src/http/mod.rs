@@ -10,6 +10,7 @@ mod gate;
 mod long_reply;
 mod ops;
 mod prometheus;
+mod service_deletion;
 pub mod survey;
 mod v1;
 mod v2;

@@ -146,7 +146,7 @@ pub(super) async fn update_service(call: &Call<'_>) -> HttpResult {
 }
 
 pub(super) async fn delete_service(call: &Call<'_>) -> HttpResult {
-    service::delete(call, forms::service(call)?).await
+    super::service_deletion::delete(call, forms::service(call)?).await
 }
 
 fn service_detail(call: &Call<'_>) -> HttpResult {

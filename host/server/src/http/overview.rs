@@ -72,7 +72,7 @@ async fn incidents(call: &Call<'_>, request: ListIncidents) -> Result<IncidentLi
         call.authorize_action(Action::Read, ResourceRef::all_in(ResourceKind::Services, &namespace))?;
     }
     let found = examine_services(call, only).await?;
-    let others = found.problems.iter().filter(|problem| !problem.is_covered());
+    let others = found.problems.iter().filter(|one| !one.is_covered() && !one.follows_from_incident());
     Ok(IncidentList {
         time: call.app.surveyor.clock.date().0,
         incidents: found.incidents,

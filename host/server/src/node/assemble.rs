@@ -59,6 +59,10 @@ impl RowObserver for ChangeDispatcher {
         self.configs.changed(others);
         self.events.publish(events);
     }
+
+    fn naming_changed(&self, changes: &[RowChange]) {
+        self.events.follow_service_rows(changes);
+    }
 }
 
 /// The resources that are opened before any task runs.

@@ -75,7 +75,7 @@ fn route_states(
         configs: ConfigHttpState::new(
             configs.clone(),
             status.clone(),
-            RegistryInventory(naming.clone()),
+            RegistryInventory { naming: naming.clone(), events: events.events.clone() },
             move |name, since| muster_config::http::AuthorStatus {
                 is_removed: accounts.is_removed(name),
                 is_logged_out: accounts.is_logged_out_since(name, since),

@@ -2,22 +2,30 @@
 
 use futures_util::future::BoxFuture;
 use muster_config::http::ServiceInventory;
+use muster_events::Events;
 use muster_protocols::http::error::ApiError;
 use muster_registry::naming::NamingHandle;
 use std::collections::BTreeSet;
 
-pub(super) struct RegistryInventory(pub(super) NamingHandle);
+pub(super) struct RegistryInventory {
+    pub(super) naming: NamingHandle,
+    pub(super) events: Events,
+}
 
 impl ServiceInventory for RegistryInventory {
     fn namespaces(&self) -> BTreeSet<String> {
-        self.0.published().namespaces()
+        self.naming.published().namespaces()
+    }
+
+    fn has_lapses(&self, namespace: &str) -> bool {
+        self.events.history().has_lapses_in(namespace)
     }
 
     fn count_lasting<'a>(&'a self, namespace: &'a str) -> BoxFuture<'a, Result<usize, ApiError>> {
         Box::pin(async move {
             // A step publishes the committed changes first.
-            self.0.step(|_, _| ()).await?;
-            Ok(self.0.published().count_lasting(namespace))
+            self.naming.step(|_, _| ()).await?;
+            Ok(self.naming.published().count_lasting(namespace))
         })
     }
 }

@@ -112,6 +112,12 @@ impl Problem {
         }
     }
 
+    /// Returns whether it says only that clients still get the failing instances that an incident names.
+    pub(crate) const fn follows_from_incident(&self) -> bool {
+        let Subject::Service { service } = &self.subject else { return false };
+        matches!(self.code, Code::ServiceSpared | Code::ServiceProtected) && !service.incidents.is_empty()
+    }
+
     pub(crate) fn with_since(self, since: Option<Millis>) -> Self {
         Self { since, ..self }
     }

@@ -49,7 +49,7 @@ async fn run_round(registry: &NamingApi, tracker: &mut UncheckedTracker) -> Vec<
     let event = |kind, service: ServiceKey, reason| {
         let published = registry.published().get(&service);
         let counts = published.map(|found| Counts::of(&found.snapshot.instances)).unwrap_or_default();
-        let subject = Subject::Service { service, counts, cause: None, reason };
+        let subject = Subject::Service { service, counts, cause: None, reason, is_stop: false };
         Event { at: registry.clock.date(), kind, subject }
     };
     let mut events = Vec::new();

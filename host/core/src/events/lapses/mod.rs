@@ -3,7 +3,8 @@
 use crate::check_state::STARTUP_PERIOD;
 use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::naming::{HealthCounts, Lapse, OUTAGE_MEMORY, ServiceSnapshot, ServiceState};
+use crate::naming::{HealthCounts, Lapse, LapseOutcome, LapseReport, ServiceSnapshot, ServiceState};
+use crate::retirement::Retirement;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -17,6 +18,10 @@ const MAX_SHARED: usize = 2_000;
 /// Time in which the processes of a deleted namespace may stop without causing a lapse.
 const NAMESPACE_GRACE: Millis = Millis::from_secs(600);
 
+/// A service that has been down for this long has failed, however its instances leave. It lets an application
+/// answer 503 while it shuts down, and is shorter than the wait of a default liveness probe.
+const FAILED_AFTER: Millis = Millis::from_secs(10);
+
 /// One observation of a service.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sighting {
@@ -25,12 +30,35 @@ pub(super) struct Sighting {
     pub had_instances: bool,
     /// Whether an instance has left since then without deregistering.
     pub has_lost: bool,
-    /// See [`ServiceSnapshot::may_be_empty_by`].
-    pub may_be_empty_by: Option<Millis>,
+    /// For how long it had been down by then, even without subscribers, and other than by missed heartbeats.
+    pub down_for: Millis,
+    pub retirement: Option<Retirement>,
+    /// Whether `retirement` was declared since the previous observation.
+    pub is_newly_retired: bool,
     /// `None` if the service no longer exists, and did not at the previous observation.
     pub is_ephemeral: Option<bool>,
     /// Whether this member's data is current.
     pub is_current: bool,
+}
+
+impl Sighting {
+    /// Decides how a service that is empty since `emptied_at` has ended. `lapse` has what was known before.
+    fn outcome(&self, emptied_at: Millis, lapse: Option<&Lapse>) -> LapseOutcome {
+        let deadline = self.retirement.and_then(|retirement| retirement.deadline);
+        let deadline = deadline.or(lapse.and_then(|lapse| lapse.retired_by));
+        let is_permanent = self.retirement.is_some() && deadline.is_none();
+        let earlier = lapse.and_then(|lapse| lapse.outcome);
+        let has_failed = matches!(earlier, Some(LapseOutcome::Failed(_))) || self.down_for >= FAILED_AFTER;
+        match earlier {
+            _ if deadline.is_some_and(|deadline| emptied_at <= deadline) => LapseOutcome::Retired,
+            _ if self.is_newly_retired && is_permanent => LapseOutcome::Retired,
+            Some(outcome) if lapse.is_some_and(|lapse| lapse.emptied_at.is_some()) => outcome,
+            _ if has_failed => LapseOutcome::Failed(emptied_at),
+            _ if is_permanent => LapseOutcome::Retired,
+            _ if self.has_lost => LapseOutcome::Failed(emptied_at),
+            _ => LapseOutcome::Stopped,
+        }
+    }
 }
 
 /// The lapses that one member passes to another, which has missed their start.
@@ -63,56 +91,61 @@ impl Lapses {
         is_subscribed: bool,
         is_current: bool,
     ) -> ServiceState {
-        let lapse = self.open.get(service);
-        let may_be_empty = lapse.is_some_and(|lapse| lapse.is_excused);
-        match ServiceState::of(now, counts, lapse, is_subscribed, may_be_empty, is_current) {
+        match ServiceState::of(now, counts, self.open.get(service), is_subscribed, is_current) {
             ServiceState::Down if self.is_deleted(service) => ServiceState::Idle,
             state => state,
         }
     }
 
-    /// Opens, updates or ends the lapse of a service. Returns whether it is empty, and may be so.
-    pub(super) fn follow(&mut self, now: Millis, service: &ServiceKey, seen: Sighting) -> bool {
+    /// Opens, updates or ends the lapse of a service. Returns its outcome, if the service is empty and that
+    /// is known.
+    pub(super) fn follow(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        seen: Sighting,
+    ) -> Option<LapseOutcome> {
         let Sighting { counts, had_instances, .. } = seen;
         if counts.working > 0 {
             self.open.remove(service);
-            return false;
+            return None;
         }
-        let emptied_at = self.open.get(service).and_then(|lapse| lapse.emptied_at).unwrap_or(now);
-        let is_excused = counts.is_empty() && seen.may_be_empty_by.is_some_and(|limit| emptied_at <= limit);
-        let has_emptied = had_instances && counts.is_empty() && !is_excused;
+        let known = self.open.get(service);
+        let emptied_at = known.and_then(|lapse| lapse.emptied_at).unwrap_or(now);
+        let outcome = counts.is_empty().then(|| seen.outcome(emptied_at, known));
+        let is_retired = outcome == Some(LapseOutcome::Retired);
+        let has_emptied = had_instances && counts.is_empty() && !is_retired;
         let lacks_working = !counts.is_empty() && counts.pending == 0 && counts.blind == 0;
         if (has_emptied || lacks_working) && seen.is_current && !self.is_deleted(service) {
             let since = if had_instances { now } else { now + STARTUP_PERIOD };
             let lapse = Lapse {
                 since,
                 grace_end: since,
-                lost_at: None,
+                outcome: None,
                 emptied_at: None,
+                retired_by: None,
+                has_arrival: !had_instances,
                 is_ephemeral: true,
-                is_excused: false,
-                is_reported: false,
+                report: LapseReport::Nothing,
             };
             self.open.entry(service.clone()).or_insert(lapse);
         }
-        let Some(lapse) = self.open.get_mut(service) else { return is_excused };
+        let Some(lapse) = self.open.get_mut(service) else { return outcome.filter(|_| is_retired) };
         lapse.is_ephemeral = seen.is_ephemeral.unwrap_or(lapse.is_ephemeral);
-        // The excuse outlasts the metadata, which is removed with the service.
-        lapse.is_excused = counts.is_empty() && (is_excused || lapse.is_excused);
-        if counts.is_empty() {
-            lapse.emptied_at.get_or_insert(now);
-            lapse.lost_at = (has_emptied && seen.has_lost).then_some(now).or(lapse.lost_at);
-        } else if let Some(emptied_at) = lapse.emptied_at.take() {
+        if outcome.is_some() {
+            lapse.outcome = outcome;
+            lapse.emptied_at = Some(emptied_at);
+        } else if lapse.emptied_at.take().is_some() {
             // Processes that restart in a loop return sooner, and get no new grace.
-            if now.since(emptied_at) >= STARTUP_PERIOD {
+            let had_arrival = std::mem::replace(&mut lapse.has_arrival, true);
+            if !had_arrival || now.since(emptied_at) >= STARTUP_PERIOD {
                 lapse.grace_end = now + STARTUP_PERIOD;
-            }
-            // The service was no longer down, so this is a cold start.
-            if now.since(emptied_at) >= OUTAGE_MEMORY {
-                lapse.since = lapse.grace_end;
+                if lapse.outcome == Some(LapseOutcome::Retired) {
+                    lapse.report = LapseReport::Nothing;
+                }
             }
         }
-        is_excused
+        outcome
     }
 
     /// Takes another member's lapses, unless this member knows of an earlier start. Returns their services.
@@ -122,8 +155,8 @@ impl Lapses {
         for (service, theirs) in shared.open {
             if !self.is_deleted(&service) {
                 let own = self.open.entry(service.clone()).or_insert(theirs);
-                let is_reported = own.is_reported || theirs.is_reported;
-                *own = Lapse { is_reported, ..if theirs.since < own.since { theirs } else { *own } };
+                let report = own.report.max(theirs.report);
+                *own = Lapse { report, ..if theirs.since < own.since { theirs } else { *own } };
                 services.push(service);
             }
         }
@@ -145,6 +178,20 @@ impl Lapses {
         overdue.map(|(service, _)| service.clone()).collect()
     }
 
+    /// Follows the row of a service. Its observation may miss a retirement that a deletion follows at once.
+    pub(super) fn follow_row(&mut self, service: &ServiceKey, retirement: Option<Retirement>) {
+        let Some(lapse) = self.open.get_mut(service) else { return };
+        lapse.retired_by = retirement.and_then(|retirement| retirement.deadline);
+        if lapse.emptied_at.zip(lapse.retired_by).is_some_and(|(emptied_at, deadline)| emptied_at <= deadline)
+        {
+            lapse.outcome = Some(LapseOutcome::Retired);
+        }
+    }
+
+    pub(super) fn has_any_in(&self, namespace: &str) -> bool {
+        self.open.keys().any(|service| service.namespace() == namespace)
+    }
+
     pub(super) fn is_deleted(&self, service: &ServiceKey) -> bool {
         self.deleted.contains_key(service.namespace())
     }
@@ -160,11 +207,7 @@ impl Lapses {
 
     pub(super) fn expire(&mut self, now: Millis) {
         self.deleted.retain(|_, at| now.since(*at) < NAMESPACE_GRACE);
-        self.open.retain(|_, lapse| {
-            // An excused lapse stays for a while, or a release that restarts in a loop would never be down.
-            let lifetime = if lapse.is_excused { STARTUP_PERIOD } else { EMPTY_LIFETIME };
-            lapse.emptied_at.is_none_or(|at| now.since(at) < lifetime)
-        });
+        self.open.retain(|_, lapse| lapse.emptied_at.is_none_or(|at| now.since(at) < EMPTY_LIFETIME));
         if self.open.len() > MAX_EMPTY_SERVICES {
             let empty = self.open.iter().filter_map(|(key, lapse)| Some((lapse.emptied_at?, key.clone())));
             let mut empty: Vec<_> = empty.collect();
@@ -177,11 +220,8 @@ impl Lapses {
     }
 
     pub(super) fn shift(&mut self, offset: i64) {
-        let of_lapses = self.open.values_mut().flat_map(|lapse| {
-            let optional = lapse.lost_at.iter_mut().chain(&mut lapse.emptied_at);
-            [&mut lapse.since, &mut lapse.grace_end].into_iter().chain(optional)
-        });
-        of_lapses.chain(self.deleted.values_mut()).for_each(|time| *time = time.shifted(offset));
+        self.open.values_mut().for_each(|lapse| lapse.shift(offset));
+        self.deleted.values_mut().for_each(|time| *time = time.shifted(offset));
     }
 
     pub(super) fn states(&self, now: Millis, is_current: bool) -> ServiceStates {
@@ -211,7 +251,7 @@ impl ServiceStates {
 
     /// Returns the open lapse of a service, unless it may be empty.
     pub fn lapse(&self, service: &ServiceKey) -> Option<&Lapse> {
-        self.lapses.open.get(service).filter(|lapse| !lapse.is_excused)
+        self.lapses.open.get(service).filter(|lapse| !lapse.is_retired())
     }
 
     /// Returns the services with an open lapse. The registry may have removed them.

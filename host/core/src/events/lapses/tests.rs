@@ -1,7 +1,7 @@
-//! The cases of a service's state that take hours.
+//! Sharing, limits and deleted namespaces. The outcomes are tested in `events::outage_tests`.
 
 use super::*;
-use ServiceState::{Down, Idle, Starting, Unknown};
+use ServiceState::{Down, Idle, Unknown};
 
 const MINUTE: u64 = 60_000;
 
@@ -14,7 +14,9 @@ fn emptied(has_lost: bool) -> Sighting {
         counts: HealthCounts::default(),
         had_instances: true,
         has_lost,
-        may_be_empty_by: None,
+        down_for: Millis(0),
+        retirement: None,
+        is_newly_retired: false,
         is_ephemeral: Some(true),
         is_current: true,
     }
@@ -30,59 +32,21 @@ fn states_at(lapses: &mut Lapses, minutes: u64) -> Option<[ServiceState; 2]> {
 }
 
 #[test]
-fn empty_service_is_down_for_an_hour_and_remembered_for_a_day() {
-    for (has_lost, first) in [(true, [Down, Down]), (false, [Down, Idle])] {
-        let mut lapses = Lapses::default();
-        lapses.follow(Millis(0), &key(0), emptied(has_lost));
-        let seen = [59, 60, 1_439, 1_440].map(|minutes| states_at(&mut lapses, minutes));
-        assert_eq!(seen, [Some(first), Some([Idle; 2]), Some([Idle; 2]), None]);
-    }
-}
-
-#[test]
-fn start_after_a_long_stop_has_a_new_grace() {
-    let counts = HealthCounts { starting: 1, ..HealthCounts::default() };
-    for (stopped_minutes, expected) in [(1, [Down, Down]), (10, [Down, Starting]), (600, [Starting; 2])] {
-        let mut lapses = Lapses::default();
-        lapses.follow(Millis(0), &key(0), emptied(false));
-        let now = Millis(stopped_minutes * MINUTE);
-        lapses.follow(now, &key(0), Sighting { counts, had_instances: false, ..emptied(false) });
-        let lapse = lapses.open.get(&key(0));
-        let states = |now| [true, false].map(|has| ServiceState::of(now, counts, lapse, has, false, true));
-        assert_eq!((states(now), states(now + STARTUP_PERIOD)), (expected, [Down; 2]));
-    }
-}
-
-#[test]
-fn retirement_excuses_only_a_stop_before_its_limit() {
+fn outcome_is_shared_in_the_fields_of_0_8_0() {
+    let retirement = Some(Retirement { deadline: None, declared_at: None });
     let mut lapses = Lapses::default();
-    let retired = Sighting { may_be_empty_by: Some(Millis(MINUTE)), ..emptied(true) };
-    lapses.follow(Millis(0), &key(0), emptied(true));
-    lapses.follow(Millis(MINUTE), &key(0), Sighting { had_instances: false, ..retired });
-    // The clean-up removes the metadata.
-    lapses.follow(Millis(MINUTE), &key(0), Sighting { had_instances: false, ..emptied(false) });
-    assert_eq!(states_at(&mut lapses, 1), None);
-    let counts = HealthCounts { working: 1, ..HealthCounts::default() };
-    lapses.follow(Millis(2 * MINUTE), &key(0), Sighting { counts, ..retired });
-    lapses.follow(Millis(3 * MINUTE), &key(0), retired);
-    assert_eq!(states_at(&mut lapses, 3), Some([Down; 2]));
-}
-
-#[test]
-fn service_that_may_be_empty_is_down_if_it_restarts_in_a_loop() {
-    let stopped = Sighting { may_be_empty_by: Some(Millis(u64::MAX)), ..emptied(false) };
-    let counts = HealthCounts { starting: 1, ..HealthCounts::default() };
-    let mut lapses = Lapses::default();
-    let seen = [0, 1, 2, 5].map(|minutes| {
-        let now = Millis(minutes * MINUTE);
-        lapses.expire(now);
-        lapses.follow(now, &key(0), Sighting { counts, had_instances: false, ..stopped });
-        let state = lapses.state(now, &key(0), counts, true, true);
-        lapses.follow(now, &key(0), stopped);
-        assert_eq!(lapses.state(now, &key(0), stopped.counts, true, true), Idle);
-        state
-    });
-    assert_eq!(seen, [Starting, Starting, Down, Starting]);
+    (0..3).for_each(|number| _ = lapses.follow(Millis(5), &key(number), emptied(number != 0)));
+    lapses.follow(Millis(6), &key(2), Sighting { retirement, is_newly_retired: true, ..emptied(false) });
+    for (number, lost_at, is_excused) in [(0, None, false), (1, Some(5), false), (2, None, true)] {
+        let lapse = lapses.open[&key(number)];
+        let old = serde_json::json!({
+            "since": 5, "grace_end": 5, "lost_at": lost_at, "emptied_at": 5,
+            "is_ephemeral": true, "is_excused": is_excused, "is_reported": false,
+        });
+        let sent = serde_json::json!(lapse);
+        assert!(old.as_object().unwrap().iter().all(|(field, value)| sent[field] == *value), "{sent}");
+        assert_eq!([old, sent].map(|json| serde_json::from_value::<Lapse>(json).unwrap()), [lapse; 2]);
+    }
 }
 
 #[test]

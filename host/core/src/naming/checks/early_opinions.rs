@@ -19,7 +19,13 @@ impl HealthChecks {
     }
 
     /// Requests opinions on the targets of the probe `run`, if it still waits and nothing is queued.
-    pub(super) fn request_early_opinions(&mut self, now: Millis, registry: &Registry, id: TargetId, run: u16) {
+    pub(super) fn request_early_opinions(
+        &mut self,
+        now: Millis,
+        registry: &Registry,
+        id: TargetId,
+        run: u16,
+    ) {
         let is_waiting = self.probes.get(id).is_some_and(|probe| probe.run_tag() == run);
         if !is_waiting || self.probes.waiting() > 0 || !self.opinions.has_room() {
             return;
@@ -29,7 +35,9 @@ impl HealthChecks {
             let Some(subject) = self.deciding(now, registry, id) else { continue };
             let check = self.resolve(subject);
             let state = self.probes.get(id).map(|probe| probe.saved_state()).unwrap_or_default();
-            if self.has_changed(id, subject, &check) || !self.request_opinions(now, id, subject, &check, &state) {
+            if self.has_changed(id, subject, &check)
+                || !self.request_opinions(now, id, subject, &check, &state)
+            {
                 continue;
             }
             if let Some(request) = self.probes.get_mut(id).and_then(|probe| probe.opinion_request.as_mut()) {

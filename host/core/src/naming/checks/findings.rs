@@ -9,6 +9,7 @@ use crate::ids::ClientId;
 use crate::instance::KEY_FAILED_BINDING;
 use crate::naming::TargetId;
 use crate::persist::MetadataEdit;
+use crate::plugin::Verdict;
 use crate::time::Millis;
 
 impl HealthChecks {
@@ -60,10 +61,19 @@ impl HealthChecks {
     }
 
     /// Reports a failed probe, if the record of a newcomer or a committed failure lacks its revision.
-    pub(super) fn report_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
+    pub(super) fn report_failure(
+        &mut self,
+        id: TargetId,
+        subject: Subject<'_>,
+        check: &ResolvedCheck,
+        verdict: &Verdict,
+    ) {
         let record = &subject.instance.check;
         if record.awaits_readiness() && !record.is_known_unready() {
-            self.report(id, subject, Finding::NotReady { revision: check.coverage.revision.clone() });
+            // The rows of all members must be equal, and 0.8.0 would not store the reason.
+            let reason = subject.instance.ephemeral.then(|| format!("{} {}", verdict.code, verdict.message));
+            let finding = Finding::NotReady { revision: check.coverage.revision.clone() };
+            self.report_with_reason(id, subject, finding, reason.as_deref());
         }
         if !subject.is_healthy() {
             self.renew_failure(id, subject, check);

@@ -161,7 +161,7 @@ impl HealthChecks {
         if *has_passed {
             self.report_pass(id, subject, check, roles::reported(verdict).is_some());
         } else if verdict.outcome.is_failure() {
-            self.report_failure(id, subject, check);
+            self.report_failure(id, subject, check, verdict);
         } else {
             self.report_gap(now, id, subject);
         }

@@ -6,8 +6,8 @@ use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
 use crate::primary::PrimaryRecord;
-use crate::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, ServiceMetadata};
-use crate::time::Millis;
+use crate::retirement::Retirement;
+use crate::service::ServiceMetadata;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -114,11 +114,9 @@ impl ServiceSnapshot {
         !self.instances.iter().any(|instance| instance.is_in_service())
     }
 
-    /// Returns the time by which it may become empty without being down, if its metadata allows that.
-    pub fn may_be_empty_by(&self) -> Option<Millis> {
-        let metadata = &self.metadata.as_ref()?.metadata;
-        let limit = || metadata.get(KEY_EMPTY_BY).and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
-        (metadata.get(KEY_MAY_BE_EMPTY) == Some("true")).then(|| Millis(limit()))
+    /// Returns the declaration that it may be empty, if its metadata has one.
+    pub fn retirement(&self) -> Option<Retirement> {
+        Retirement::of(&self.metadata.as_ref()?.metadata)
     }
 
     /// Returns the snapshot of an unknown service.

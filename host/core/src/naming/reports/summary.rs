@@ -109,7 +109,7 @@ impl ServiceSnapshot {
             unverified: if_any(unverified.count()),
             unready: if_any(count(&|one| one.is_unready())),
             standby: if_any(count(&|one| one.health == Health::Standby)),
-            may_be_empty: self.may_be_empty_by().is_some(),
+            may_be_empty: self.retirement().is_some(),
             skips_batches: self.checks.skips_batches(),
         }
     }

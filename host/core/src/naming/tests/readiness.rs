@@ -253,7 +253,7 @@ fn cold_start_is_down_after_two_minutes_despite_restarts() {
         observe(&node);
     }
     let starting = (ServiceState::Starting, 0);
-    assert_eq!(seen, [starting, starting, starting, (ServiceState::Down, 0)]);
+    assert_eq!(seen, [starting, starting, starting, (ServiceState::Down, 1)]);
     node.publish(5, vec![at(5)]);
     node.run_failing(&[]);
     assert_eq!(observe(&node), (ServiceState::Working, 1));

@@ -19,6 +19,6 @@ use super::reply::{self, HttpResponse};
 use super::router::ApiVersion;
 
 /// Returns the `ok` of a successful write, which is in an envelope after v1.
-fn done(call: &Call<'_>) -> HttpResponse {
+pub(super) fn done(call: &Call<'_>) -> HttpResponse {
     if call.version == ApiVersion::V1 { reply::ok() } else { reply::data_ok() }
 }

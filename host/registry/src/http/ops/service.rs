@@ -21,7 +21,7 @@ use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{
     CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP,
-    KEY_MAY_BE_EMPTY, ServiceMetadata,
+    KEY_MAY_BE_EMPTY, KEY_RETIRED_AT, ServiceMetadata,
 };
 use muster_protocols::http::HttpResult;
 use muster_settings::MetadataOwner;
@@ -57,8 +57,10 @@ pub(crate) fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), 
         facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
     }
     validate_flags(&metadata, &[KEY_SINGLE_PRIMARY, KEY_KEEP, KEY_MAY_BE_EMPTY])?;
-    if metadata.get(KEY_EMPTY_BY).is_some_and(|time| time.parse::<u64>().is_err()) {
-        return Err(ApiError::illegal(format!("metadata {KEY_EMPTY_BY}: must be milliseconds since 1970")));
+    for key in [KEY_EMPTY_BY, KEY_RETIRED_AT] {
+        if metadata.get(key).is_some_and(|time| time.parse::<u64>().is_err()) {
+            return Err(ApiError::illegal(format!("metadata {key}: must be milliseconds since 1970")));
+        }
     }
     Ok((
         service,
@@ -79,13 +81,6 @@ fn validate_flags(metadata: &Metadata, keys: &[&str]) -> Result<(), ApiError> {
     let Some(&key) = invalid else { return Ok(()) };
     let reason = ErrorReason::MetadataNotBoolean { key: key.into() };
     Err(ApiError::illegal(format!("metadata {key}: must be true or false")).with_reason(&reason))
-}
-
-/// Removes an empty service (N130, N131).
-pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> HttpResult {
-    catch_up::unless(call, &service, |found| found.is_some_and(|found| found.instances.is_empty())).await?;
-    call.app.naming.delete_service(service).await?;
-    Ok(done(call))
 }
 
 /// Returns a service, or the 400 error of `GET service` (N135).

@@ -2,7 +2,7 @@
 
 use crate::http::NamingApi;
 use muster_cluster::{Aggregated, BoundedList, MissingMember, RequestKind};
-use muster_core::naming::{InstanceCause, ServiceSnapshot};
+use muster_core::naming::{CauseKind, InstanceCause, ServiceSnapshot};
 use muster_core::{Instance, ServiceKey};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,7 +35,12 @@ impl Causes {
     }
 
     pub(crate) fn of(&self, instance: &Instance) -> Option<InstanceCause> {
-        if instance.healthy { None } else { self.0.get(&instance.metadata_id()).cloned() }
+        if !instance.healthy {
+            return self.0.get(&instance.metadata_id()).cloned();
+        }
+        let (code, message) = instance.check.unready_reason()?;
+        let [code, message] = [code, message].map(|text| Some(text.to_owned()));
+        Some(InstanceCause { kind: CauseKind::Check, since: None, checker: None, code, message })
     }
 }
 

@@ -61,7 +61,7 @@ impl StateView {
 }
 
 /// Returns the lapses that this member has now.
-pub(super) fn states(app: &NamingApi) -> ServiceStates {
+pub(crate) fn states(app: &NamingApi) -> ServiceStates {
     app.situation.history.read().states(app.clock.date(), app.status.data_current.failure().is_none())
 }
 

@@ -49,7 +49,7 @@ async fn update(call: &Call<'_>) -> HttpResult {
 }
 
 async fn delete(call: &Call<'_>) -> HttpResult {
-    ops::delete(call, forms::service_in_framework(call)?).await
+    crate::http::service_deletion::delete(call, forms::service_in_framework(call)?).await
 }
 
 #[derive(Serialize)]

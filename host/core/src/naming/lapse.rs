@@ -1,0 +1,144 @@
+//! The record of a time in which a service has had no working instance.
+
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+
+/// The time for which a service without instances counts as down.
+pub const OUTAGE_MEMORY: Millis = Millis::from_secs(3_600);
+
+/// How a service came to be empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LapseOutcome {
+    /// An operator has declared that it may be empty.
+    Retired,
+    /// It had stopped working before, or its last instance was lost. It last became empty at this time.
+    Failed(Millis),
+    /// It worked until its last instance left in order.
+    Stopped,
+}
+
+/// What `service.down` has said about a lapse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LapseReport {
+    /// It was not sent.
+    Nothing,
+    /// That the service was stopped. A failure to start again is still news.
+    Stop,
+    /// That the service has failed.
+    Failure,
+}
+
+/// The time in which a service has had no working instance. Times count from the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "SharedLapse", into = "SharedLapse")]
+pub struct Lapse {
+    /// Its start. For a service that starts from nothing, that is the end of its first grace.
+    pub since: Millis,
+    /// Until then, instances that have yet to pass are not an outage by themselves.
+    pub grace_end: Millis,
+    /// `None` until the service has been empty. It outlasts the arrival of instances that do not work.
+    pub outcome: Option<LapseOutcome>,
+    /// Since when the service has been empty.
+    pub emptied_at: Option<Millis>,
+    /// The deadline in the service's last committed row, which outlasts the deletion of the service.
+    pub retired_by: Option<Millis>,
+    /// Whether an instance has arrived during it.
+    pub has_arrival: bool,
+    /// The kind of the service, which outlasts its removal.
+    pub is_ephemeral: bool,
+    /// What was reported.
+    pub report: LapseReport,
+}
+
+impl Lapse {
+    /// Returns whether the service is empty, and may be so.
+    pub fn is_retired(&self) -> bool {
+        self.emptied_at.is_some() && self.outcome == Some(LapseOutcome::Retired)
+    }
+
+    /// Returns whether its outcome makes the service down.
+    pub(super) fn is_outage(&self, now: Millis, is_subscribed: bool) -> bool {
+        match self.outcome {
+            Some(LapseOutcome::Failed(at)) => is_subscribed || now.since(at) < OUTAGE_MEMORY,
+            // Applications stay subscribed until they end, also to a service that is no longer needed.
+            Some(LapseOutcome::Stopped) => {
+                is_subscribed && (self.since..self.since + OUTAGE_MEMORY).contains(&now)
+            }
+            Some(LapseOutcome::Retired) | None => false,
+        }
+    }
+
+    /// Moves its times by `offset` milliseconds.
+    pub(crate) fn shift(&mut self, offset: i64) {
+        let failed_at = match &mut self.outcome {
+            Some(LapseOutcome::Failed(at)) => Some(at),
+            _ => None,
+        };
+        let optional = failed_at.into_iter().chain(&mut self.emptied_at).chain(&mut self.retired_by);
+        for time in [&mut self.since, &mut self.grace_end].into_iter().chain(optional) {
+            *time = time.shifted(offset);
+        }
+    }
+}
+
+/// A lapse between members, in fields that 0.8.0 reads and writes.
+#[derive(Serialize, Deserialize)]
+struct SharedLapse {
+    since: Millis,
+    grace_end: Millis,
+    lost_at: Option<Millis>,
+    emptied_at: Option<Millis>,
+    is_ephemeral: bool,
+    is_excused: bool,
+    is_reported: bool,
+    #[serde(default)]
+    was_stopped: bool,
+    #[serde(default)]
+    has_arrival: bool,
+    #[serde(default)]
+    is_reported_as_stop: bool,
+}
+
+impl From<Lapse> for SharedLapse {
+    fn from(lapse: Lapse) -> Self {
+        Self {
+            since: lapse.since,
+            grace_end: lapse.grace_end,
+            lost_at: match lapse.outcome {
+                Some(LapseOutcome::Failed(at)) => Some(at),
+                _ => None,
+            },
+            emptied_at: lapse.emptied_at,
+            is_ephemeral: lapse.is_ephemeral,
+            is_excused: lapse.outcome == Some(LapseOutcome::Retired),
+            is_reported: lapse.report != LapseReport::Nothing,
+            was_stopped: lapse.outcome == Some(LapseOutcome::Stopped),
+            has_arrival: lapse.has_arrival,
+            is_reported_as_stop: lapse.report == LapseReport::Stop,
+        }
+    }
+}
+
+impl From<SharedLapse> for Lapse {
+    fn from(shared: SharedLapse) -> Self {
+        let was_stopped = shared.was_stopped || shared.emptied_at.is_some();
+        Self {
+            since: shared.since,
+            grace_end: shared.grace_end,
+            outcome: match shared.lost_at {
+                _ if shared.is_excused => Some(LapseOutcome::Retired),
+                Some(at) => Some(LapseOutcome::Failed(at)),
+                None => was_stopped.then_some(LapseOutcome::Stopped),
+            },
+            emptied_at: shared.emptied_at,
+            retired_by: None,
+            has_arrival: shared.has_arrival,
+            is_ephemeral: shared.is_ephemeral,
+            report: match (shared.is_reported, shared.is_reported_as_stop) {
+                (false, _) => LapseReport::Nothing,
+                (true, true) => LapseReport::Stop,
+                (true, false) => LapseReport::Failure,
+            },
+        }
+    }
+}
