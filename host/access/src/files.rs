@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use muster_api::signature::{CLI_KEY_FILE, CLI_KEY_PREFIX};
+use muster_api::signature::{API_KEY_PREFIX, CLI_KEY_FILE, CLI_KEY_PREFIX};
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 /// File name of the bootstrap token. The file exists until there is an administrator.
 pub const BOOTSTRAP_TOKEN_FILE: &str = "first-administrator.token";
-const API_KEY_PREFIX: &str = "muster-key-";
 
 /// Returns 32 random bytes in Base64.
 pub(crate) fn random_token() -> String {

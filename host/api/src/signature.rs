@@ -10,6 +10,8 @@ use ring::hmac;
 pub const CLI_KEY_FILE: &str = "command-line.key";
 /// Prefix of the CLI key, so that no other file is mistaken for it.
 pub const CLI_KEY_PREFIX: &str = "muster-command-line-";
+/// Prefix of an API key, which tells it from a login token.
+pub const API_KEY_PREFIX: &str = "muster-key-";
 /// The `Authorization` scheme of requests signed with the node's CLI key.
 pub const SIGNATURE_SCHEME: &str = "Muster ";
 /// Maximum difference between a signature's timestamp and the current time, in either direction.

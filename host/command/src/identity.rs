@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use http::{Method, Uri};
-use muster_api::signature::{CLI_KEY_FILE, CLI_KEY_PREFIX, SignedRequest, sign};
+use muster_api::signature::{API_KEY_PREFIX, CLI_KEY_FILE, CLI_KEY_PREFIX, SignedRequest, sign};
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
@@ -56,6 +56,11 @@ impl CliIdentity {
             }
         }
     }
+}
+
+/// Returns whether `MUSTER_TOKEN` is an API key, which no login renews.
+pub(crate) fn uses_api_key() -> bool {
+    env_var("MUSTER_TOKEN").is_some_and(|token| token.trim().starts_with(API_KEY_PREFIX))
 }
 
 /// Reads the CLI signing key from `path`.

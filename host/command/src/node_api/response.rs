@@ -128,6 +128,13 @@ fn missing_permission(permission: &Value) -> Option<String> {
 fn denial(reason: &str) -> Option<&'static str> {
     Some(match reason {
         "unauthenticated" => "the credentials are missing or wrong: run `muster login`, or set MUSTER_TOKEN",
+        "invalid-token" if crate::identity::uses_api_key() => {
+            "the API key in MUSTER_TOKEN is removed, mistyped or from another cluster: ask an administrator \
+             for a new one"
+        }
+        "expired" if crate::identity::uses_api_key() => {
+            "the API key in MUSTER_TOKEN has expired: ask an administrator for a new one"
+        }
         "invalid-token" => {
             "the token is revoked, mistyped or from another cluster, as after a restore: run `muster login` \
              again, or check MUSTER_TOKEN"

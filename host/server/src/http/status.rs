@@ -66,7 +66,7 @@ async fn health(call: &Call<'_>, is_brief: bool) -> ClusterHealth {
         let mut warnings = tokio::task::spawn_blocking(move || rules.warnings()).await.unwrap_or_default();
         let caller = call.identify().await.unwrap_or_default();
         // It comes first, because a long list is cut off.
-        warnings.splice(..0, call.app.rules.access.key_expiry_warning(&caller));
+        warnings.splice(..0, call.app.rules.access.key_expiry_warnings(&caller));
         health.warning_count += warnings.len();
         health.warnings.extend(warnings);
     }

@@ -38,6 +38,17 @@ impl RuleChecker {
                     "correct `approvers`, or run `muster access role assign ROLE USER`",
                 ));
             }
+            if rule.exempt.iter().any(|name| self.access.is_removed(name)) {
+                warnings.push(warning(
+                    "rule-exempts-unknown",
+                    format!(
+                        "[[config.approval]] number {position} exempts a user or key that does not exist or \
+                         has expired"
+                    ),
+                    "correct `exempt` on every member, and reload; a key that replaces another needs its own \
+                     entry",
+                ));
+            }
         }
         for (plugin, binding) in self.binder.desired.filter_bindings() {
             let scope = binding.effective_scope();
