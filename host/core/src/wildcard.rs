@@ -39,6 +39,20 @@ impl WildcardPattern {
         }
         remaining.ends_with(last.as_str())
     }
+
+    /// Returns whether some text matches both patterns.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        match (&self.0[..], &other.0[..]) {
+            ([], _) | (_, []) => true,
+            ([text], _) => other.matches(text),
+            (_, [text]) => self.matches(text),
+            // The middle pieces of each fit into a wildcard of the other.
+            ([first, .., last], [other_first, .., other_last]) => {
+                (first.starts_with(other_first.as_str()) || other_first.starts_with(first.as_str()))
+                    && (last.ends_with(other_last.as_str()) || other_last.ends_with(last.as_str()))
+            }
+        }
+    }
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ pub(super) fn primary_group(sid: &[u8], rid: u32) -> Option<String> {
 
 /// Returns a form of a group's DN in which case and the spaces around its parts do not count, or `None` for
 /// a short name.
-pub(crate) fn normalize_dn(name: &str) -> Option<String> {
+pub fn normalize_dn(name: &str) -> Option<String> {
     let name = name.to_lowercase().replace(r"\\", r"\5c").replace(r"\,", r"\2c").replace(r"\ ", r"\20");
     let part =
         |part: &str| part.split_once('=').map(|(key, value)| format!("{}={}", key.trim(), value.trim()));

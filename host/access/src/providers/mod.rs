@@ -8,7 +8,7 @@ mod ldap_syntax;
 mod oidc;
 mod outcome;
 
-pub(crate) use ldap_syntax::normalize_dn;
+pub use ldap_syntax::normalize_dn;
 pub use oidc::s256;
 pub(crate) use oidc::{AuthorizationSecrets, OidcClient};
 pub(crate) use outcome::{Person, ProviderError, Steps, quote};

@@ -1,9 +1,10 @@
 //! `muster access key`.
 
+use super::{removal, resources};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
-use crate::{Failure, eprint_line, print_line};
-use muster_api::access::{ApiKey, CreateKey, DeleteKey, ListKeys};
+use crate::{Failure, eprint_line};
+use muster_api::access::{ApiKey, CreateKey, ListKeys};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -46,6 +47,10 @@ impl Command {
         match self {
             Self::List { server, output } => list(&server, output).await,
             Self::Add { name, allow, days, server, output } => {
+                for item in allow.iter().flat_map(|list| list.split(',')) {
+                    let resource = item.rsplit_once('=').map_or(item, |(resource, _)| resource);
+                    resources::check_namespace(&server, resource).await?;
+                }
                 let request = CreateKey { permissions: allow.join(","), name, days: Some(days.into()) };
                 let created = server.call(&request).await?;
                 output.show(&created.json, &created.data.key)?;
@@ -55,11 +60,7 @@ impl Command {
                 ));
                 Ok(())
             }
-            Self::Remove { name, server } => {
-                server.call(&DeleteKey { name: name.clone() }).await?;
-                print_line(&format!("Removed key {name}."));
-                Ok(())
-            }
+            Self::Remove { name, server } => removal::remove_key(&server, &name).await,
         }
     }
 }

@@ -7,6 +7,8 @@ pub(crate) mod lockouts;
 mod login;
 mod logins;
 mod providers;
+mod removal;
+mod resources;
 mod role;
 mod user;
 

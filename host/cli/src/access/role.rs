@@ -1,12 +1,11 @@
 //! `muster access role`.
 
-use super::SINGLE_PAGE;
+use super::{SINGLE_PAGE, removal, resources};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line, warn};
 use muster_api::access::{
-    AssignRole, GrantPermission, ListPermissions, ListRoles, Permission, RevokePermission, RolePermission,
-    SearchRoles, UnassignRole,
+    AssignRole, GrantPermission, ListPermissions, ListRoles, Permission, RolePermission,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -34,6 +33,8 @@ pub(crate) enum Command {
     #[command(alias = "allow")]
     Grant(PermissionArgs),
     /// Revoke a permission from a role
+    ///
+    /// It fails if another grant of the role still gives any of this access, and names that grant.
     #[command(alias = "deny")]
     Revoke(PermissionArgs),
     /// Remove a role with its permissions and assignments
@@ -70,26 +71,19 @@ pub(crate) struct PermissionArgs {
 
 impl Command {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let outcome = match self {
-            Self::List { server, output } => return list(&server, output).await,
-            Self::Assign(args) => return assign(args).await,
-            Self::Remove { role, server } => return remove(&server, &role).await,
-            Self::Unassign(RoleBindingArgs { role, user, server }) => {
-                let request = UnassignRole { role: role.clone(), username: Some(user.clone()) };
-                server.call(&request).await?;
-                format!("Removed role {role} from {user}.")
-            }
+        match self {
+            Self::List { server, output } => list(&server, output).await,
+            Self::Assign(args) => assign(args).await,
+            Self::Remove { role, server } => removal::remove_role(&server, &role).await,
+            Self::Unassign(args) => removal::unassign(&args.server, &args.role, &args.user).await,
             Self::Grant(args) => {
+                resources::check_namespace(&args.server, &args.resource).await?;
                 args.server.call(&GrantPermission { grant: args.grant() }).await?;
-                format!("Granted {} {} to role {}.", args.resource, args.action, args.role)
+                print_line(&format!("Granted {} {} to role {}.", args.resource, args.action, args.role));
+                Ok(())
             }
-            Self::Revoke(args) => {
-                args.server.call(&RevokePermission { grant: args.grant() }).await?;
-                format!("Revoked {} {} from role {}.", args.resource, args.action, args.role)
-            }
-        };
-        print_line(&outcome);
-        Ok(())
+            Self::Revoke(args) => removal::revoke(&args.server, args.grant()).await,
+        }
     }
 }
 
@@ -104,6 +98,7 @@ async fn assign(RoleBindingArgs { role, user, server }: RoleBindingArgs) -> Resu
     server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
     print_line(&format!("Assigned role {role} to {user}."));
     match server.call(&ListPermissions { role: Some(role.trim().into()), page: SINGLE_PAGE }).await {
+        Ok(listed) if listed.data.page_items.is_empty() => print_line("The role has no permissions yet."),
         Ok(listed) => {
             for RolePermission { permission, .. } in listed.data.page_items {
                 print_line(&format!("The role grants {} {}.", permission.resource, permission.action));
@@ -112,17 +107,6 @@ async fn assign(RoleBindingArgs { role, user, server }: RoleBindingArgs) -> Resu
         // The caller may be allowed to write roles without reading them.
         Err(failure) => warn(format!("cannot list the permissions of the role: {failure}")),
     }
-    Ok(())
-}
-
-async fn remove(server: &NodeClient, role: &str) -> Result<(), Failure> {
-    // Like Nacos, the node would confirm the removal of a mistyped name.
-    let similar = server.call(&SearchRoles { role: Some(role.into()) }).await?.data;
-    if !similar.iter().any(|name| name == role) {
-        return Err(Failure::failed(format!("there is no role {role}; see `muster access role list`")));
-    }
-    server.call(&UnassignRole { role: role.into(), username: None }).await?;
-    print_line(&format!("Removed role {role} with its permissions and assignments."));
     Ok(())
 }
 

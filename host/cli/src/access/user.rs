@@ -1,14 +1,12 @@
 //! `muster access user`.
 
-use super::SINGLE_PAGE;
+use super::{SINGLE_PAGE, removal};
 use crate::identity::password;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line};
 use muster_api::Route;
-use muster_api::access::{
-    CreateUser, DeleteUser, DemoteUser, ListRoles, ListUsers, PromoteUser, SetPassword,
-};
+use muster_api::access::{CreateUser, ListRoles, ListUsers, PromoteUser, SetPassword};
 use muster_api::common::Verbatim;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -26,7 +24,7 @@ pub(crate) enum Command {
     Add(UserArgs),
     /// Remove a user, invalidating their tokens immediately
     Remove(UserArgs),
-    /// Change a user's password, invalidating their tokens immediately
+    /// Set a user's password; a different one invalidates their tokens immediately
     Password(UserArgs),
     /// Make a user an administrator
     #[command(alias = "appoint")]
@@ -58,12 +56,10 @@ impl Command {
             }
             Self::Password(user) => {
                 let new_password = user.new_password()?;
-                let done = format!("Changed the password of {}.", user.name);
+                let done = format!("Set the password of {}. Logins with another one have ended.", user.name);
                 user.change(|username| SetPassword { username, new_password }, done).await
             }
-            Self::Remove(user) => {
-                user.change(|username| DeleteUser { username }, format!("Removed user {}.", user.name)).await
-            }
+            Self::Remove(user) => removal::remove_user(&user.server, &user.name).await,
             Self::Promote(user) => {
                 user.change(
                     |username| PromoteUser { username },
@@ -71,13 +67,7 @@ impl Command {
                 )
                 .await
             }
-            Self::Demote(user) => {
-                user.change(
-                    |username| DemoteUser { username },
-                    format!("Made {} an ordinary user.", user.name),
-                )
-                .await
-            }
+            Self::Demote(user) => removal::demote(&user.server, &user.name).await,
         }
     }
 }

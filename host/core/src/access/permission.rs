@@ -115,6 +115,14 @@ impl Permission {
             .ok_or_else(|| InvalidPermission::Resource(self.resource.clone()))
     }
 
+    /// Returns whether some access is allowed by both permissions.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let is_shared = |action| self.action.includes(action) && other.action.includes(action);
+        let patterns = ResourcePattern::parse(&self.resource).zip(ResourcePattern::parse(&other.resource));
+        (is_shared(Action::Read) || is_shared(Action::Write))
+            && patterns.is_some_and(|(own, other)| own.overlaps(&other))
+    }
+
     /// Returns the resource kind if this permission is for a global resource.
     pub fn global_kind(&self) -> Option<ResourceKind> {
         let (kind_name, _) =
@@ -261,6 +269,24 @@ mod tests {
             !permissions.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "http-check"))
         );
         assert!(!permissions.allows(Action::Write, &ResourceRef::global(ResourceKind::Users, "tcp-check")));
+    }
+
+    #[test]
+    fn permissions_overlap_if_both_allow_some_access() {
+        for (one, other, expected) in [
+            (("prod:*:*", "w"), ("prod:*:*", "rw"), true),
+            (("prod:*:*", "w"), ("prod:*:*", "r"), false),
+            (("prod:*:config/*", "r"), ("prod:*", "r"), true),
+            (("prod:*:config/*", "r"), ("prod:*:naming/*", "r"), false),
+            (("prod:*:config/a*", "r"), ("*:G:config/*.yaml", "r"), true),
+            (("prod:*:config/a*", "r"), ("prod:*:config/b*", "r"), false),
+            (("prod:*:config/*.json", "r"), ("prod:*:config/*.yaml", "r"), false),
+            ((":*:*", "r"), ("public:G:naming/a", "r"), true),
+            (("*", "rw"), ("users/*", "rw"), false),
+        ] {
+            let [one, other] = [one, other].map(|(text, action)| Permission::new(text, action).unwrap());
+            assert_eq!([one.overlaps(&other), other.overlaps(&one)], [expected; 2], "{one}, {other}");
+        }
     }
 
     #[test]

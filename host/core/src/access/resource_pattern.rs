@@ -97,6 +97,14 @@ impl ResourcePattern {
             && self.name.matches(accessed.name)
     }
 
+    /// Returns whether some resource matches both patterns.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.kinds.iter().any(|kind| other.matches_kind(*kind))
+            && self.namespace.overlaps(&other.namespace)
+            && self.group.overlaps(&other.group)
+            && self.name.overlaps(&other.name)
+    }
+
     /// Returns whether it matches the namespace itself, or some services or configurations in it.
     pub(super) fn matches_namespace(&self, namespace: &str) -> bool {
         let is_namespaced = self.kinds.iter().any(|resource_kind| resource_kind.is_namespaced());
