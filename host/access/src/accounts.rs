@@ -50,7 +50,8 @@ pub(crate) struct UserEntry {
 impl UserEntry {
     /// Returns a login with the user's current password.
     pub(crate) fn login(&self, expires: Option<Millis>) -> Arc<Login> {
-        let credential = Credential::Password { user: self.account.name.clone(), epoch: self.user.epoch };
+        let User { epoch, created, .. } = self.user;
+        let credential = Credential::Password { user: self.account.name.clone(), epoch, created };
         Arc::new(Login { credential, expires })
     }
 }

@@ -1,5 +1,6 @@
 //! Authentication of requests and audit logging.
 
+use super::migration::outlives_import;
 use super::nacos_tokens::{NacosTokens, may_use_nacos_tokens};
 use super::renewals::identity_epoch;
 use super::sessions::revocation_name;
@@ -87,7 +88,11 @@ impl AccessControl {
             None => inner
                 .accounts
                 .user(&claims.sub)
-                .filter(|entry| entry.user.epoch == claims.epoch)
+                .filter(|entry| {
+                    let user = &entry.user;
+                    let is_same_user = claims.iat >= user.created.0 / 1_000;
+                    user.epoch == claims.epoch || (is_same_user && outlives_import(user, claims.epoch))
+                })
                 .map(Subject::Local),
         };
         let subject = subject.ok_or(AccessDenied::Expired)?;
@@ -208,10 +213,14 @@ impl Authenticator for AccessControl {
                 let entry = inner.accounts.key(digest).filter(|entry| !entry.is_expired(date));
                 entry.ok_or(LoginEnded::Revoked)?.account.clone()
             }
-            Credential::Password { user, epoch } => {
-                let entry = inner.accounts.user(user).filter(|entry| entry.user.epoch == *epoch);
+            Credential::Password { user, epoch, created } => {
+                let entry = inner.accounts.user(user).filter(|entry| {
+                    let is_own_token = login.expires.is_some() && entry.user.created == *created;
+                    entry.user.epoch == *epoch || (is_own_token && outlives_import(&entry.user, *epoch))
+                });
                 let entry = entry.ok_or(LoginEnded::Revoked)?;
-                if has_expired && !inner.renewals.is_renewed(user, *epoch, address, date) {
+                let is_renewed = |epoch| inner.renewals.is_renewed(user, epoch, address, date);
+                if has_expired && !is_renewed(*epoch) && !is_renewed(entry.user.epoch) {
                     return Err(LoginEnded::Expired);
                 }
                 entry.account.clone()
@@ -230,8 +239,17 @@ impl Authenticator for AccessControl {
     }
 
     fn report_lockout(&self, address: IpAddr, agent: &str, reason: &Lockout) {
-        // A member that has not received its data yet takes every token for invalid.
-        if *reason != Lockout::InvalidToken || self.0.store.check_loaded().is_ok() {
+        let is_interactive = agent.starts_with("muster/") || agent.starts_with("Mozilla/");
+        let is_listed = match reason {
+            // A person at the command line or in the console sees the refusal.
+            Lockout::NoCredentials | Lockout::Forbidden(_) => {
+                !(is_interactive && self.requires_client_login())
+            }
+            // A member that has not received its data yet takes every token for invalid.
+            Lockout::InvalidToken | Lockout::LoginEnded(_) => self.0.store.check_loaded().is_ok(),
+            Lockout::FailedLogin(_) => true,
+        };
+        if is_listed {
             self.0.monitor.report(self.0.clock.now(), address, agent, reason);
         }
     }

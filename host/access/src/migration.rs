@@ -1,6 +1,6 @@
 //! Copies users with their password hashes, roles and permissions from another server.
 
-use crate::nacos_tokens::PASSWORD_CHANGED;
+use crate::nacos_tokens::{PASSWORD_CHANGED, may_use_nacos_tokens};
 use crate::passwords::LOCKED_PREFIX;
 use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
@@ -28,6 +28,15 @@ fn imported_epoch(hash: &str) -> u64 {
 
 fn is_imported(user: &User) -> bool {
     user.epoch == imported_epoch(&user.password.0)
+}
+
+/// Returns whether a token that `user` got in an earlier `epoch` is still valid, because only an import has
+/// replaced the hash.
+///
+/// The source salts a password anew whenever it is set, so another hash does not mean another password. Such
+/// tokens last until they expire, as they do in Nacos.
+pub(crate) fn outlives_import(user: &User, epoch: u64) -> bool {
+    epoch & PASSWORD_CHANGED != PASSWORD_CHANGED && is_imported(user) && may_use_nacos_tokens(user)
 }
 
 /// Returns a hash that no password has. It depends on the source's, so that a repeated import recognizes it.

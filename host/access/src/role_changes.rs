@@ -6,34 +6,41 @@ use muster_core::persist::Command;
 use muster_core::persist::outcome::{CommandOutcome, DeleteUserOutcome, UnassignRoleOutcome, UpdateOutcome};
 
 impl AccessControl {
-    /// Deletes a user. Succeeds if there is no such user.
+    /// Deletes a user. Returns `false` if there is no such user.
     ///
     /// # Errors
     /// Fails for an administrator; see also [`AccessError`].
-    pub async fn delete_user(&self, name: &str) -> Result<(), AccessError> {
+    pub async fn delete_user(&self, name: &str) -> Result<bool, AccessError> {
         match self.change_roles(AccessCommand::DeleteUser { name: name.to_owned() }).await? {
             DeleteUserOutcome::Forbidden => {
                 Err(AccessError::Rejected(format!("cannot delete admin: {name}")))
             }
-            DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(()),
+            DeleteUserOutcome::Done => Ok(true),
+            DeleteUserOutcome::Missing => Ok(false),
         }
     }
 
-    /// Unassigns a role from one user, or else deletes the role. Succeeds if it was not assigned.
+    /// Unassigns a role from one user, or else deletes the role. Returns `false` if there is nothing to remove.
     ///
     /// # Errors
     /// Fails if no administrator would remain; see also [`AccessError`].
-    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
+    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<bool, AccessError> {
+        let is_absent = || {
+            self.0.accounts.role(role).is_none_or(|role| user.is_some_and(|user| !role.users.contains(user)))
+        };
+        if self.holds_already(is_absent).await {
+            return Ok(false);
+        }
         let command = AccessCommand::UnassignRole { role: role.to_owned(), user: user.map(str::to_owned) };
         match self.change_roles(command).await? {
             UnassignRoleOutcome::Forbidden => Err(AccessError::Rejected(
                 "cannot demote the last administrator: promote another user first".into(),
             )),
-            UnassignRoleOutcome::Done => Ok(()),
+            UnassignRoleOutcome::Done => Ok(true),
         }
     }
 
-    /// Grants a permission to a role, or revokes it.
+    /// Grants a permission to a role, or revokes it. Returns `false` if that changes nothing.
     ///
     /// # Errors
     /// See [`AccessError`].
@@ -42,11 +49,12 @@ impl AccessControl {
         role: &str,
         permission: Permission,
         grant: bool,
-    ) -> Result<(), AccessError> {
+    ) -> Result<bool, AccessError> {
         let role = role.to_owned();
         if !grant {
             return match self.change_roles(AccessCommand::Revoke { role, permission }).await? {
-                UpdateOutcome::Done | UpdateOutcome::Missing => Ok(()),
+                UpdateOutcome::Done => Ok(true),
+                UpdateOutcome::Missing => Ok(false),
             };
         }
         permission.check_grantable()?;
@@ -55,10 +63,18 @@ impl AccessControl {
         if permission.global_kind() == Some(muster_core::access::ResourceKind::Migration) {
             return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
         }
+        if self.holds_already(|| self.0.accounts.is_granted(&role, &permission)).await {
+            return Ok(false);
+        }
         match self.change_roles(AccessCommand::Grant { role: role.clone(), permission }).await? {
             UpdateOutcome::Missing => Err(AccessError::RoleNotFound(role)),
-            UpdateOutcome::Done => Ok(()),
+            UpdateOutcome::Done => Ok(true),
         }
+    }
+
+    /// Returns whether `holds` is true of the cluster's data, and not only of this member's copy.
+    async fn holds_already(&self, holds: impl Fn() -> bool) -> bool {
+        holds() && self.0.store.read_barrier().await.is_ok() && holds()
     }
 
     /// Commits `command`, so that a role keeps its permissions without users.

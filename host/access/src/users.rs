@@ -408,22 +408,31 @@ impl AccessControl {
         }
     }
 
-    /// Sets a user's password, which revokes the user's tokens.
+    /// Sets a user's password, which revokes the user's tokens. Returns `false`, and changes nothing, if the
+    /// user has this password already: provisioning scripts set it on every run.
     ///
     /// # Errors
     /// See [`AccessError`].
-    pub async fn set_password(&self, name: &str, password: &str) -> Result<(), AccessError> {
+    pub async fn set_password(&self, name: &str, password: &str) -> Result<bool, AccessError> {
         if Provider::of_account(name).or(Provider::of_group(name)).is_some() {
             return Err(AccessError::Rejected(format!(
                 "{name} belongs to an identity provider, and has no password in Muster"
             )));
+        }
+        // Another member may just have changed it. A write waits for an election by itself.
+        let caught_up = self.0.store.read_barrier().await;
+        if let Some(entry) = self.0.accounts.user(name)
+            && self.0.passwords.matches(password, &entry.user.password.0).await
+        {
+            caught_up?;
+            return Ok(false);
         }
         let password = RedactedString(self.0.passwords.hash(name, password).await?);
         let command =
             AccessCommand::SetPassword { name: name.to_owned(), password, epoch: changed_password_epoch() };
         match self.propose(command).await? {
             UpdateOutcome::Missing => Err(AccessError::UserNotFound(name.into())),
-            UpdateOutcome::Done => Ok(()),
+            UpdateOutcome::Done => Ok(true),
         }
     }
 

@@ -1,6 +1,6 @@
 //! `/v3/admin/muster/access` and `/v3/admin/muster/audit`: routes without a Nacos equivalent.
 
-use super::{ALL_USERS, AccessControl, Call, user_resource};
+use super::{ALL_USERS, AccessControl, Call, audited_if, user_resource};
 use crate::accounts::KEY_ACCOUNT_PREFIX;
 use crate::users::{AccessError, NewApiKey};
 use http::StatusCode;
@@ -12,8 +12,9 @@ use muster_api::access::{
 use muster_core::Millis;
 use muster_core::access::{ADMINISTRATOR, Action, Grant, Permission, ResourceRef};
 use muster_protocols::access::AccessDenied;
-use muster_protocols::http::{ApiError, HttpRoutes, V3, codes};
-use muster_protocols::route;
+use muster_protocols::http::router::HttpResult;
+use muster_protocols::http::{ApiError, HttpRoutes, V3, codes, respond};
+use muster_protocols::{async_handler, route};
 use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
@@ -27,7 +28,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
     route!(table, V3, ListAuditEntries => async super::audit::entries);
     // These authorize the caller before they parse the request.
     route!(table, V3, untyped PromoteUser => async promote);
-    route!(table, V3, untyped DemoteUser => async demote);
+    table.route::<DemoteUser>(V3, async_handler!(demote));
     route!(table, V3, untyped CreateKey => async create_key);
     route!(table, V3, untyped DeleteKey => async delete_key);
 }
@@ -131,11 +132,11 @@ async fn promote(call: &Call<'_>) -> Result<String, ApiError> {
     Ok("ok".into())
 }
 
-async fn demote(call: &Call<'_>) -> Result<String, ApiError> {
+async fn demote(call: &Call<'_>) -> HttpResult {
     require_administrator(call)?;
     let DemoteUser { username } = call.parse()?;
-    call.app.unassign_role(ADMINISTRATOR, Some(&username)).await?;
-    Ok("ok".into())
+    let is_changed = call.app.unassign_role(ADMINISTRATOR, Some(&username)).await?;
+    audited_if(is_changed, respond::<DemoteUser>(&"ok".to_owned()))
 }
 
 fn keys(call: &Call<'_>, _: ListKeys) -> Result<Vec<ApiKey>, ApiError> {

@@ -15,7 +15,8 @@ use http::StatusCode;
 use muster_api::reasons::ErrorReason;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::{HttpRouteTable, codes};
+use muster_protocols::http::router::HttpResult;
+use muster_protocols::http::{HttpRouteTable, Unchanged, codes};
 use std::sync::Arc;
 
 type Call<'a> = muster_protocols::http::HttpCall<'a, AccessControl>;
@@ -26,6 +27,15 @@ const ALL_USERS: ResourceRef<'static> = ResourceRef::global(ResourceKind::Users,
 
 const fn user_resource(name: &str) -> ResourceRef<'_> {
     ResourceRef::global(ResourceKind::Users, name)
+}
+
+/// Keeps a request that has changed nothing out of the node's log and the audit log.
+fn audited_if(is_changed: bool, reply: HttpResult) -> HttpResult {
+    let mut reply = reply?;
+    if !is_changed {
+        reply.extensions_mut().insert(Unchanged);
+    }
+    Ok(reply)
 }
 
 /// Registers all access control routes.

@@ -1,7 +1,7 @@
 //! `/v1/auth` and `/v3/auth`.
 //! Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
 
-use super::{ALL_USERS, AccessControl, Call, user_resource};
+use super::{ALL_USERS, AccessControl, Call, audited_if, user_resource};
 use crate::DEFAULT_ADMIN;
 use crate::monitor::truncate_name;
 use crate::subject::Subject;
@@ -190,8 +190,8 @@ async fn create_user(call: &Call<'_>) -> HttpResult {
 async fn delete_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
     call.authorize(user_resource(name))?;
-    call.app.delete_user(name).await?;
-    confirm(call, "delete user ok!")
+    let is_changed = call.app.delete_user(name).await?;
+    audited_if(is_changed, confirm(call, "delete user ok!"))
 }
 
 /// Sets the caller's own password, or any password given write permission on users (A029).
@@ -206,8 +206,8 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
             return Err(AccessDenied::Forbidden.into());
         }
     }
-    call.app.set_password(name, password(call, "newPassword")?).await?;
-    confirm(call, "update user ok!")
+    let is_changed = call.app.set_password(name, password(call, "newPassword")?).await?;
+    audited_if(is_changed, confirm(call, "update user ok!"))
 }
 
 async fn change_password(call: &Call<'_>) -> HttpResult {
@@ -221,8 +221,8 @@ async fn change_password(call: &Call<'_>) -> HttpResult {
         }
         Err(_) => return reply::rest_failed(401, "Old password is invalid"),
     }
-    call.app.set_password(name, new).await?;
-    confirm(call, "Update password success")
+    let is_changed = call.app.set_password(name, new).await?;
+    audited_if(is_changed, confirm(call, "Update password success"))
 }
 
 fn paged<T: Clone>(call: &Call<'_>, all: impl Iterator<Item = T>) -> Result<Page<T>, ApiError> {
@@ -316,8 +316,8 @@ async fn unassign_role(call: &Call<'_>) -> HttpResult {
     let user = call.params.get("username");
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "delete")?;
-    call.app.unassign_role(role, user).await?;
-    confirm(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
+    let is_changed = call.app.unassign_role(role, user).await?;
+    audited_if(is_changed, confirm(call, &format!("delete role of user {} ok!", user.unwrap_or_default())))
 }
 
 fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
@@ -331,8 +331,8 @@ fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
 async fn set_permission(call: &Call<'_>, grant: bool) -> HttpResult {
     let (role, permission) = permission(call)?;
     call.authorize(ALL_USERS)?;
-    call.app.set_permission(&role, permission, grant).await?;
-    confirm(call, if grant { "add permission ok!" } else { "delete permission ok!" })
+    let is_changed = call.app.set_permission(&role, permission, grant).await?;
+    audited_if(is_changed, confirm(call, if grant { "add permission ok!" } else { "delete permission ok!" }))
 }
 
 /// Lists permissions. On v1 without `search`, checks for one permission instead.

@@ -29,7 +29,7 @@ types! {
     /// Create a user.
     pub struct CreateUser { pub username: String, pub password: Verbatim }
 
-    /// Set a password, which ends the user's logins.
+    /// Set a password. A different one ends the user's logins.
     ///
     /// Another user's password needs write permission on that user. Only an administrator may set an
     /// administrator's.

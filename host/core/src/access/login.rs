@@ -14,6 +14,8 @@ pub enum Credential {
         user: Arc<str>,
         /// Changes with the password, and when a user of this name is created again.
         epoch: u64,
+        /// When the user was created, which tells it from an earlier one of this name.
+        created: Millis,
     },
     /// An API key, identified by its digest.
     Key(Box<str>),
