@@ -3,7 +3,8 @@
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
 use crate::{Failure, exit, print_line, runtime, warn};
-use muster_api::access::{AuditEntry, ListAuditEntries};
+use muster_api::access::{AuditEntry, ListAuditEntries, ListLogins};
+use muster_core::access::{KnownLogin, Provider, logins_of};
 use serde_json::Value;
 
 /// Number of entries per request.
@@ -14,7 +15,7 @@ pub(crate) struct AuditArgs {
     /// Number of entries to show, newest first
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
-    /// Show only changes by this user, or by key:NAME
+    /// Show only entries of this user, of key:NAME, or of a person as `access logins` finds them
     #[arg(long = "actor", alias = "by", value_name = "NAME")]
     by: Option<String>,
     /// Show only entries that contain this text, such as a service name
@@ -30,23 +31,40 @@ pub(crate) struct AuditArgs {
 }
 
 impl AuditArgs {
-    fn matches(&self, entry: &AuditEntry, json: &Value) -> bool {
-        (self.by.is_none() || self.by == entry.by)
+    fn matches(&self, accounts: &[String], entry: &AuditEntry, json: &Value) -> bool {
+        let is_actor = |name: &str| {
+            entry.by.as_ref().is_some_and(|by| by == name || accounts.contains(by) || is_person(by, name))
+        };
+        self.by.as_deref().is_none_or(is_actor)
             && self.about.as_deref().is_none_or(|text| json.to_string().contains(text))
     }
+
+    /// Returns the accounts under which the actor is logged in. The caller may not be allowed to list them.
+    async fn accounts(&self) -> Vec<String> {
+        let Some(name) = &self.by else { return Vec::new() };
+        let logins = self.server.call(&ListLogins { username: Some(name.clone()) }).await;
+        logins.into_iter().flat_map(|logins| logins.data).map(|login| login.account).collect()
+    }
+}
+
+/// Returns whether `name` finds the `account` of a provider, whose logins may have expired long ago.
+fn is_person(account: &str, name: &str) -> bool {
+    let login = KnownLogin { account: account.into(), id: account.into(), ..KnownLogin::default() };
+    Provider::of_account(account).is_some() && !logins_of(&[login], name).is_empty()
 }
 
 pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         let of = audit.health.then(|| "health".into());
         let mut request = ListAuditEntries { of, size: Some(PAGE_SIZE), ..ListAuditEntries::default() };
+        let accounts = audit.accounts().await;
         let mut found = Vec::new();
         while found.len() <= audit.last {
             let page = audit.server.call(&request).await?;
             request.before = page.data.last().map(|entry| entry.number);
             let items = page.json.as_array().into_iter().flatten();
             for ((entry, json), escaped) in page.data.iter().zip(items).zip(page.escaped()?) {
-                if audit.matches(entry, json) {
+                if audit.matches(&accounts, entry, json) {
                     found.push((json.clone(), escaped));
                 }
             }
@@ -105,6 +123,12 @@ fn format_field(name: &str, text: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_person_is_found_without_provider_or_domain() {
+        assert!(is_person("ldap:dana", "Dana") && is_person("oidc:dana@a.example", "ldap:dana"));
+        assert!(!is_person("oidc:dana@a.example", "dana@b.example") && !is_person("key:dana", "dana"));
+    }
 
     #[test]
     fn entry_shows_actor_and_changes() {

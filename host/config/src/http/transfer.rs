@@ -387,6 +387,14 @@ pub(super) async fn export(call: &Call<'_>, format: MetadataFormat) -> HttpResul
     let (mut writer, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();
+    let is_secret = |key: &&ConfigKey| {
+        configs.index().get(key).is_some_and(|one| one.formal.as_ref().is_some_and(|one| one.seal.is_some()))
+    };
+    let secrets: Vec<_> = keys.iter().filter(is_secret).collect();
+    if let Some(first) = secrets.first() {
+        let what = format!("exported secrets in plain text: {}, such as {first}", secrets.len());
+        configs.store.audit_read(call.actor(), configs.clock.date(), &what).await;
+    }
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _turn_guard = permit;

@@ -104,14 +104,13 @@ impl HttpRequest<'_> {
         resource: impl Into<ResourceRef<'p>>,
     ) -> Result<(), ApiError> {
         let resource = resource.into();
-        if let Some(lockout) = self.principal.lockout(action, &resource) {
+        let is_allowed = self.principal.allows(action, &resource);
+        if (!is_allowed || self.principal.anonymous.clients)
+            && let Some(lockout) = self.principal.lockout(action, &resource)
+        {
             self.authenticator.report_lockout(self.client_ip(), self.agent(), &lockout);
         }
-        if self.principal.allows(action, &resource) {
-            Ok(())
-        } else {
-            Err(ApiError::forbidden(action, &resource))
-        }
+        if is_allowed { Ok(()) } else { Err(ApiError::forbidden(action, &resource)) }
     }
 
     /// Authorizes the caller of a public route, for a variant of the request that must meet `requirement`.
@@ -210,6 +209,14 @@ impl HttpRequest<'_> {
     /// Returns whether the caller may read `resource`, for filtering lists.
     pub fn may_read<'p>(&self, resource: impl Into<ResourceRef<'p>>) -> bool {
         self.principal.allows(Action::Read, &resource.into())
+    }
+
+    /// Returns the caller as the audit log names it.
+    pub fn actor(&self) -> muster_core::audit::AuditActor {
+        muster_core::audit::AuditActor {
+            name: self.principal.name().map(Into::into),
+            from: self.client().into(),
+        }
     }
 
     /// Returns `User-Agent`, or else `Client-Version`.

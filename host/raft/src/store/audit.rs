@@ -14,6 +14,10 @@ use muster_core::audit::{AuditActor, AuditEntry, AuditLogKind, HEALTH_CHECK_ACTO
 use muster_core::persist::{AuditedCommand, Command, Row, RowChange, RowKey, describe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Maximum time for which a read waits for its audit entry.
+const READ_ENTRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 tokio::task_local! {
     static AUDIT_CONTEXT: AuditContext;
@@ -123,6 +127,22 @@ impl Store {
             context.wrote.store(true, Ordering::Relaxed);
             let entry = AuditEntry { note: note.into(), ..context.entry() };
             self.execute(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await
+        })
+    }
+
+    /// Audits a bulk read of secrets. Copies are needed most when the cluster cannot write, so a failure
+    /// leaves only the line in the node's log.
+    pub fn audit_read<'a>(&'a self, actor: AuditActor, at: Millis, what: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let by = actor.name.as_deref();
+            tracing::info!(target: "muster::audit", by, from = &*actor.from, what, "read");
+            let write = self.audit_note(AuditContext::new(actor, at), what);
+            let timed_out = ProposeError::Timeout { after: READ_ENTRY_TIMEOUT };
+            if let Err(error) =
+                tokio::time::timeout(READ_ENTRY_TIMEOUT, write).await.unwrap_or(Err(timed_out))
+            {
+                tracing::warn!(%error, what, "failed to write a read of secrets to the audit log");
+            }
         })
     }
 

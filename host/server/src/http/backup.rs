@@ -42,6 +42,7 @@ async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     let busy = "two backups are already running on this node; retry when one has finished";
     let permit = BACKUP_SLOTS.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
     let date = call.app.clock.date();
+    call.app.store.audit_read(call.actor(), date, "requested a backup").await;
     let view = call.app.store.backup_view(date.0).await.map_err(|error| start_error(&error))?;
     let signing_key =
         call.app.store.get(&key_backup::ROW_KEY).await.map_err(|error| ApiError::internal(&error))?;
