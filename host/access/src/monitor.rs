@@ -6,7 +6,10 @@ use super::passwords::MAX_PASSWORD_BYTES;
 use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
-use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Principal};
+use muster_core::access::{
+    AccessRequirement, ConnectionReview, LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable,
+    MissingPermission, Principal, ResourceKind,
+};
 use muster_core::audit::AuditActor;
 use muster_core::text::truncate_chars;
 use muster_raft::AuditContext;
@@ -140,21 +143,23 @@ impl AccessControl {
     }
 
     /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins
-    /// were required.
-    pub fn status(&self) -> AccessStatus {
+    /// were required. `review` is `None` if the connections could not be reviewed.
+    pub fn status(&self, review: Option<&ConnectionReview>) -> AccessStatus {
         let monitor = &self.0.monitor;
         let now = self.0.clock.now();
-        let (mut entries, is_incomplete) = {
-            let table = monitor.lockouts.lock();
-            (table.entries(), table.is_incomplete())
-        };
-        entries.retain(|entry| !self.is_now_granted(&entry.reason));
+        let mut table = monitor.lockouts.lock().clone();
+        table.retain(|reason, _| !self.is_now_granted(reason));
+        if let Some(review) = review {
+            table.merge(&review.lockouts);
+        }
+        let entries = table.entries();
         AccessStatus {
             clients: if self.requires_client_login() { ClientAccess::Login } else { ClientAccess::Open },
             observed_seconds: now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
             locked_out: entries.iter().take(MAX_LISTED_CLIENTS).map(|entry| describe(entry, now)).collect(),
             locked_out_count: entries.len(),
-            incomplete: is_incomplete,
+            incomplete: table.is_incomplete(),
+            unchecked_connections: review.map(|review| review.unchecked),
             has_administrator: Some(self.0.accounts.has_administrator()),
             providers: self.0.options.providers.status(),
         }
@@ -163,7 +168,20 @@ impl AccessControl {
     fn is_now_granted(&self, reason: &Lockout) -> bool {
         let Lockout::Forbidden(missing) = reason else { return false };
         let account = self.0.accounts.account(&missing.user, self.0.clock.date());
-        Principal { account, ..Principal::default() }.allows(missing.action, &missing.resource())
+        let principal = Principal { account, ..Principal::default() };
+        if missing.is_whole_kind {
+            principal.satisfies(AccessRequirement::Permission(missing.action, missing.kind))
+        } else {
+            principal.allows(missing.action, &missing.resource())
+        }
+    }
+}
+
+fn describe_resource(missing: &MissingPermission) -> String {
+    match (missing.is_whole_kind, missing.kind) {
+        (false, _) => missing.resource().to_string(),
+        (true, ResourceKind::Services) => "any service".into(),
+        (true, _) => "any configuration".into(),
     }
 }
 
@@ -172,6 +190,7 @@ fn describe(entry: &LockoutEntry, now: Millis) -> LockedOutClient {
         Lockout::NoCredentials => (LockoutReason::NoCredentials, None, None),
         Lockout::InvalidToken => (LockoutReason::InvalidToken, None, None),
         Lockout::FailedLogin(user) => (LockoutReason::FailedLogin, Some(&**user), None),
+        Lockout::LoginEnded(user) => (LockoutReason::LoginEnded, Some(&**user), None),
         Lockout::Forbidden(missing) => (LockoutReason::NoPermission, Some(&*missing.user), Some(missing)),
     };
     LockedOutClient {
@@ -181,6 +200,6 @@ fn describe(entry: &LockoutEntry, now: Millis) -> LockedOutClient {
         reason,
         user: user.map(Into::into),
         action: missing.map(|missing| missing.action.as_str().into()),
-        resource: missing.map(|missing| missing.resource().to_string()),
+        resource: missing.map(|missing| describe_resource(missing)),
     }
 }

@@ -210,8 +210,8 @@ pub trait Authenticator: Send + Sync {
 /// must be verified first.
 ///
 /// If the request is admitted only because clients need not log in, `preview` receives why it would be
-/// refused otherwise, or `None` if its credentials would suffice. If clients must log in, it receives whether
-/// the token of a client was refused.
+/// refused otherwise, or `None` if its credentials would suffice. If clients must log in, it receives why a
+/// client was refused.
 pub(crate) fn try_authorize(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
@@ -243,6 +243,9 @@ pub(crate) fn try_authorize(
         return Some(Ok(principal));
     }
     if credentials.is_empty() {
+        if matches!(requirement, AccessRequirement::Permission(_, kind) if kind.is_namespaced()) {
+            preview(Some(Lockout::NoCredentials));
+        }
         return Some(Err(authenticator.anonymous_denial(requirement)));
     }
     let mut result = authenticator.try_authenticate(credentials)?;
@@ -252,12 +255,13 @@ pub(crate) fn try_authorize(
         if is_monitoring && matches!(result, Err(AccessDenied::Unverifiable)) {
             result = authenticator.authenticate_with_stale_data(token);
         }
-        let is_client_request =
-            AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
-        if is_client_request {
-            let is_refused = result.as_ref().is_err_and(|denied| denied.is_about_token());
-            preview(is_refused.then_some(Lockout::InvalidToken));
-        }
+    }
+    let is_client_request = AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
+    if is_client_request && credentials.signature.is_none() {
+        preview(match &result {
+            Ok(principal) => principal.unmet(requirement),
+            Err(denied) => denied.is_about_token().then_some(Lockout::InvalidToken),
+        });
     }
     Some(check_requirement(result, requirement))
 }

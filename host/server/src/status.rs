@@ -41,6 +41,7 @@ pub(crate) struct StatusSources {
     pub(crate) store: Store,
     /// Tracks the clients that fail to authenticate.
     pub(crate) access: AccessControl,
+    pub(crate) grpc: Arc<muster_protocols::grpc::GrpcServer>,
     pub(crate) configs: muster_config::ConfigService,
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,
@@ -151,7 +152,8 @@ impl StatusCollector {
     pub(crate) async fn report(&self) -> StatusReport {
         let naming =
             self.0.sources.naming.step(|naming, now| (naming.counters(), naming.source_silence(now)));
-        let (durable, naming) = tokio::join!(self.durable(), timeout(NAMING_TIMEOUT, naming));
+        let review = timeout(NAMING_TIMEOUT, self.0.sources.grpc.review_connections());
+        let (durable, naming, review) = tokio::join!(self.durable(), timeout(NAMING_TIMEOUT, naming), review);
         let (counters, silence) = naming.ok().and_then(Result::ok).unzip();
         let StatusSources { status, store, access, plugins, rollouts, members, clock, .. } = &self.0.sources;
         let condition = |state: &StatusCondition| {
@@ -182,7 +184,7 @@ impl StatusCollector {
             raft: raft_progress(store, &durable),
             disk: durable.disk,
             registry: counters.as_ref().map(|counters| registry_counts(counters, silence.flatten())),
-            access: Some(access.status()),
+            access: Some(access.status(review.ok().flatten().as_ref())),
             admission: Some(self.admission()),
             certificates: Some(self.certificates()),
             encryption: self.0.sources.configs.encryption_status(),

@@ -17,6 +17,7 @@ codes! {
         InvalidToken,
         FailedLogin,
         NoPermission,
+        LoginEnded,
         #[serde(other)]
         #[schemars(skip)]
         Unknown,
@@ -35,6 +36,10 @@ types! {
         pub locked_out_count: usize,
         /// Whether there were too many clients to track.
         pub incomplete: bool,
+        /// The connections whose permissions are not known, because they have not presented a login.
+        /// Absent if the member has not checked its connections.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub unchecked_connections: Option<usize>,
         /// Older releases do not report it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub has_administrator: Option<bool>,
@@ -58,13 +63,13 @@ types! {
         pub agent: String,
         pub seconds_ago: u64,
         pub reason: LockoutReason,
-        /// With `failed-login` and `no-permission`.
+        /// With `failed-login`, `login-ended` and `no-permission`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub user: Option<String>,
         /// With `no-permission`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub action: Option<String>,
-        /// With `no-permission`.
+        /// With `no-permission`: a resource, or else `any service` or `any configuration`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub resource: Option<String>,
     }

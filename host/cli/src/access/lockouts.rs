@@ -11,6 +11,8 @@ const MAX_PRINTED: usize = 20;
 const MIN_OBSERVED_SECONDS: u64 = 60;
 const INVALID_TOKEN_ADVICE: &str = "  -> restart each application that keeps sending an invalid token: it \
     cannot register or get changes, and some SDKs keep a token for hours";
+const LOGIN_ENDED_ADVICE: &str = "  -> a client whose login has ended gets no pushes: restart it with valid \
+    credentials, or close its connection with `muster access disconnect`";
 
 /// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
 fn is_local_cli(client: &LockedOutClient) -> bool {
@@ -26,7 +28,11 @@ fn line(client: &LockedOutClient) -> String {
         LockoutReason::NoCredentials => "sends no credentials".to_owned(),
         LockoutReason::InvalidToken => "sends an invalid token".to_owned(),
         LockoutReason::FailedLogin => format!("fails to log in as {user:?}"),
+        LockoutReason::NoPermission if matches!(resource, "any service" | "any configuration") => {
+            format!("is {user:?}, who may not {action} {resource}")
+        }
         LockoutReason::NoPermission => format!("is {user:?}, who may not {action} {resource:?}"),
+        LockoutReason::LoginEnded => format!("is connected as {user:?}, whose login has ended"),
         LockoutReason::Unknown => "is refused for another reason (see -o json)".to_owned(),
     };
     let agent = if agent.is_empty() { String::new() } else { format!(" ({})", agent.escape_debug()) };
@@ -71,8 +77,20 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     if !is_open && all().any(|client| client.reason == LockoutReason::InvalidToken) {
         lines.push(INVALID_TOKEN_ADVICE.to_owned());
     }
+    if !is_open && all().any(|client| client.reason == LockoutReason::LoginEnded) {
+        lines.push(LOGIN_ENDED_ADVICE.to_owned());
+    }
     let gaps = [
         (members.iter().any(Option::is_none), "a member is down or runs an older release"),
+        (
+            reports().any(|report| report.unchecked_connections.is_none()),
+            "a member has not checked its connections, because it is busy or runs an older release",
+        ),
+        (
+            reports().any(|report| report.unchecked_connections.is_some_and(|count| count > 0)),
+            "some have not presented a login since they connected; restart the applications that started \
+             before their user existed",
+        ),
         (reports().any(|report| report.incomplete), "there are too many clients to track"),
         (
             reports().any(|report| report.observed_seconds < MIN_OBSERVED_SECONDS),
@@ -93,6 +111,7 @@ mod tests {
         let client = serde_json::json!({"address": "127.0.0.9", "agent": "a\u{1b}", "secondsAgo": 0, "reason": "no-credentials"});
         let report = serde_json::json!({
             "clients": "open", "observedSeconds": 300, "lockedOut": [client], "lockedOutCount": 1, "incomplete": false,
+            "uncheckedConnections": 0,
         });
         let report: AccessStatus = serde_json::from_value(report).unwrap();
         assert_eq!(

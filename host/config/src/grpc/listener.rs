@@ -136,6 +136,11 @@ impl ConnectionListener {
         self.registrations.lock()
     }
 
+    /// Returns the configurations to which the connection listens.
+    pub(super) fn keys(&self) -> Vec<ConfigKey> {
+        self.registrations().keys().cloned().collect()
+    }
+
     fn leases(&self) -> MutexGuard<'_, Vec<ListenerLease>> {
         self.leases.lock()
     }

@@ -21,7 +21,7 @@ use muster_core::name_rules::NameRules;
 use muster_core::validate;
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, GrpcRouteTable,
-    HandlerError, Payload, codes,
+    HandlerError, Payload, ResourceUse, UsedResource, codes,
 };
 use muster_protocols::grpc_handler;
 use muster_protocols::incident::incident;
@@ -111,6 +111,18 @@ impl ConfigGrpcService {
 }
 
 impl ConnectionObserver for ConfigGrpcService {
+    fn uses<'a>(&'a self, connections: &'a [ArcStr]) -> BoxFuture<'a, Option<Vec<ResourceUse>>> {
+        let mut uses = Vec::new();
+        for id in connections {
+            let listener = self.listeners.get(id).map(|listener| listener.value().clone());
+            let keys = listener.map(|listener| listener.keys()).unwrap_or_default();
+            uses.extend(keys.into_iter().map(|key| (id.clone(), UsedResource::Listener(key))));
+            let watch = |pattern| (id.clone(), UsedResource::Watch(ResourceKind::Configs, pattern));
+            uses.extend(self.watches.patterns_of(id).into_iter().map(watch));
+        }
+        Box::pin(std::future::ready(Some(uses)))
+    }
+
     fn on_disconnect<'a>(&'a self, connection: &'a Arc<Connection>, _: bool) -> BoxFuture<'a, ()> {
         if let Some((_, listener)) = self.listeners.remove(&connection.id) {
             listener.unregister_all(self.configs.index());

@@ -92,6 +92,13 @@ impl FuzzyWatches {
         });
     }
 
+    /// Returns the patterns that a connection watches.
+    pub(super) fn patterns_of(&self, id: &ArcStr) -> Vec<FuzzyPattern> {
+        let patterns = self.patterns();
+        let own = patterns.values().filter(|watched| watched.connections.contains_key(id));
+        own.map(|watched| watched.pattern.clone()).collect()
+    }
+
     /// Removes all watches of a closed connection.
     pub(super) fn remove_connection(&self, id: &ArcStr) {
         self.patterns().retain(|_, watched| {

@@ -1,5 +1,4 @@
-//! Tracks the clients that would be locked out if logins were required: they are served only because
-//! `access.clients` is `"open"`.
+//! Tracks the clients that are locked out, or would be if logins were required.
 
 use super::{Action, ResourceKind, ResourceRef};
 use crate::text::truncate_chars;
@@ -14,6 +13,8 @@ use std::sync::Arc;
 pub const LOCKOUT_RETENTION: Millis = Millis::from_secs(300);
 /// Maximum number of entries in a [`LockoutTable`].
 const MAX_ENTRIES: usize = 1_024;
+/// Maximum number of reasons in one entry. Granting one permission must not hide that another is missing.
+const MAX_REASONS: usize = 8;
 /// Maximum stored length of a client-supplied string.
 const MAX_TEXT_CHARS: usize = 128;
 
@@ -26,6 +27,8 @@ pub enum Lockout {
     InvalidToken,
     /// It logs in as this user, who does not exist or has a different password.
     FailedLogin(Box<str>),
+    /// It is still connected, but its login as this user has ended.
+    LoginEnded(Arc<str>),
     /// It is logged in, but lacks a permission.
     Forbidden(Box<MissingPermission>),
 }
@@ -37,7 +40,10 @@ pub struct MissingPermission {
     pub user: Arc<str>,
     /// The attempted action.
     pub action: Action,
-    kind: ResourceKind,
+    /// The kind of resource.
+    pub kind: ResourceKind,
+    /// Whether the action is allowed on nothing of this kind, so that the request was refused unread.
+    pub is_whole_kind: bool,
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
@@ -46,9 +52,14 @@ pub struct MissingPermission {
 impl MissingPermission {
     pub(super) fn new(user: Arc<str>, action: Action, resource: &ResourceRef<'_>) -> Self {
         // Longer than any valid name, so that only unvalidated names are truncated.
-        let part = |text: &str| truncate_chars(text, 512).into();
+        let part = |text: &str| Box::<str>::from(truncate_chars(text, 512));
         let ResourceRef { kind, namespace, group, name } = *resource;
-        Self { user, action, kind, namespace: part(namespace), group: part(group), name: part(name) }
+        let [namespace, group, name] = [namespace, group, name].map(part);
+        Self { user, action, kind, is_whole_kind: false, namespace, group, name }
+    }
+
+    pub(super) fn whole_kind(user: Arc<str>, action: Action, kind: ResourceKind) -> Self {
+        Self { is_whole_kind: true, ..Self::new(user, action, &ResourceRef::all_in(kind, "*")) }
     }
 
     /// Returns the resource that was accessed.
@@ -83,10 +94,22 @@ pub struct LockoutEntry {
     pub seen: Millis,
 }
 
-/// Bounded table of the clients that would be rejected if logins were required.
+/// The result of comparing what each connection uses with what its login allows.
 #[derive(Debug, Default)]
+pub struct ConnectionReview {
+    /// The connections that lack a permission, or whose login has ended.
+    pub lockouts: LockoutTable,
+    /// The number of connections whose permissions are not known.
+    pub unchecked: usize,
+}
+
+/// The reasons of one category and when each was seen, the latest last.
+type Reasons = Vec<(Lockout, Millis)>;
+
+/// Bounded table of the clients that would be rejected if logins were required.
+#[derive(Clone, Debug, Default)]
 pub struct LockoutTable {
-    entries: BTreeMap<(IpAddr, Box<str>, Lockout), (Lockout, Millis)>,
+    entries: BTreeMap<(IpAddr, Box<str>, Lockout), Reasons>,
     /// When an entry was last dropped because the table was full.
     overflowed: Option<Millis>,
 }
@@ -98,8 +121,29 @@ impl LockoutTable {
         if self.entries.len() >= MAX_ENTRIES && !self.entries.contains_key(&key) {
             self.overflowed = Some(now);
         } else {
-            self.entries.insert(key, (reason.clone(), now));
+            let reasons = self.entries.entry(key).or_default();
+            reasons.retain(|(other, _)| other != reason);
+            if reasons.len() >= MAX_REASONS {
+                reasons.remove(0);
+            }
+            reasons.push((reason.clone(), now));
         }
+    }
+
+    /// Adds the entries of a table that is more recent.
+    pub fn merge(&mut self, newer: &Self) {
+        for LockoutEntry { address, agent, reason, seen } in newer.entries() {
+            self.insert(seen, address, &agent, &reason);
+        }
+        self.overflowed = self.overflowed.max(newer.overflowed);
+    }
+
+    /// Keeps the reasons that `is_kept` accepts, given when they were last seen.
+    pub fn retain(&mut self, is_kept: impl Fn(&Lockout, Millis) -> bool) {
+        self.entries.retain(|_, reasons| {
+            reasons.retain(|(reason, seen)| is_kept(reason, *seen));
+            !reasons.is_empty()
+        });
     }
 
     /// Removes the failed login of `user` from `address`, after it succeeded.
@@ -109,7 +153,7 @@ impl LockoutTable {
 
     /// Removes the entries that were not refreshed within [`LOCKOUT_RETENTION`].
     pub fn expire(&mut self, now: Millis) {
-        self.entries.retain(|_, (_, seen)| now.since(*seen) < LOCKOUT_RETENTION);
+        self.retain(|_, seen| now.since(seen) < LOCKOUT_RETENTION);
         self.overflowed = self.overflowed.filter(|at| now.since(*at) < LOCKOUT_RETENTION);
     }
 
@@ -118,13 +162,11 @@ impl LockoutTable {
         self.overflowed.is_some()
     }
 
-    /// Returns all entries, ordered by address.
+    /// Returns all entries with their latest reason, ordered by address.
     pub fn entries(&self) -> Vec<LockoutEntry> {
-        let entries = self.entries.iter().map(|((address, agent, _), (reason, seen))| LockoutEntry {
-            address: *address,
-            agent: agent.clone(),
-            reason: reason.clone(),
-            seen: *seen,
+        let entries = self.entries.iter().filter_map(|((address, agent, _), reasons)| {
+            let (reason, seen) = reasons.last()?.clone();
+            Some(LockoutEntry { address: *address, agent: agent.clone(), reason, seen })
         });
         entries.collect()
     }
@@ -158,5 +200,7 @@ mod tests {
             table.insert(Millis(0), ADDRESS, "", &Lockout::Forbidden(Box::new(missing)));
         }
         assert_eq!(table.entries().len(), 2);
+        table.retain(|reason, _| matches!(reason, Lockout::Forbidden(one) if one.resource().name == "a"));
+        assert_eq!(table.entries().len(), 2, "granting b leaves a missing");
     }
 }

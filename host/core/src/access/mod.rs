@@ -14,7 +14,9 @@ mod resource_ref;
 
 pub use command::AccessCommand;
 pub use known_login::{KnownLogin, logins_of};
-pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission};
+pub use lockout::{
+    ConnectionReview, LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission,
+};
 pub use login::{Credential, Login, LoginEnded};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
 pub use principal::{Account, AnonymousAccess, Grant, Principal};

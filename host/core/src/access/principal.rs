@@ -106,15 +106,26 @@ impl Principal {
         account_grant.or_else(|| self.anonymous.allows(action, resource.kind).then_some(Grant::Anonymous))
     }
 
-    /// Returns the permission that an authenticated caller would lack for this access if clients had
+    /// Returns the permission that an authenticated client lacks for this access, or would lack if it had
     /// to log in.
     pub fn lockout(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Lockout> {
-        let account = self.account.as_ref().filter(|_| self.anonymous.clients)?;
-        let would_be_denied = self.decide(action, resource) == Some(Grant::Anonymous)
-            && !self.anonymous.with_logins_required().allows(action, resource.kind);
-        would_be_denied.then(|| {
+        let account = self.account.as_ref()?;
+        let is_missing = match self.decide(action, resource) {
+            None => resource.kind.is_namespaced(),
+            Some(Grant::Anonymous) => !self.anonymous.with_logins_required().allows(action, resource.kind),
+            Some(Grant::Administrator | Grant::Permission(..)) => false,
+        };
+        is_missing.then(|| {
             Lockout::Forbidden(Box::new(MissingPermission::new(account.name.clone(), action, resource)))
         })
+    }
+
+    /// Returns the lockout of an authenticated client that meets `requirement` for no resource at all.
+    pub fn unmet(&self, requirement: AccessRequirement) -> Option<Lockout> {
+        let AccessRequirement::Permission(action, kind) = requirement else { return None };
+        let account =
+            self.account.as_ref().filter(|_| kind.is_namespaced() && !self.satisfies(requirement))?;
+        Some(Lockout::Forbidden(Box::new(MissingPermission::whole_kind(account.name.clone(), action, kind))))
     }
 
     /// Returns the account name, or `None` if anonymous.

@@ -22,6 +22,7 @@ mod payload;
 mod proxy;
 mod rebalance;
 mod requests;
+mod review;
 mod serve;
 mod stream;
 mod table;
@@ -35,11 +36,13 @@ pub use error::HandlerError;
 pub use messages::{EmptyBody, GrpcFailure, codes};
 pub use payload::{Payload, encode_server_request};
 pub use rebalance::{ConnectionCounts, RedirectTarget};
+pub use review::{ResourceUse, UsedResource};
 pub use table::{GrpcContext, GrpcFuture, GrpcResult, GrpcRouteTable, GrpcRoutes};
 
 use crate::access::Authenticator;
 use crate::budget::BufferBudget;
 use crate::tls::ReloadableTls;
+use arcstr::ArcStr;
 use connections::ConnectionRegistry;
 use counters::GrpcMetrics;
 use futures_util::future::{BoxFuture, ready};
@@ -101,6 +104,10 @@ pub trait ConnectionObserver: Send + Sync {
 
     /// Called after a connection has closed, possibly twice. `stopping` is set if the node is shutting down.
     fn on_disconnect<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()>;
+
+    /// Returns what the connections with these ids register, subscribe and listen to, or `None` if that is
+    /// not known.
+    fn uses<'a>(&'a self, connections: &'a [ArcStr]) -> BoxFuture<'a, Option<Vec<ResourceUse>>>;
 }
 
 /// The handlers, observers and authenticator of a server.

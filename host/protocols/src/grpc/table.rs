@@ -52,10 +52,17 @@ impl<S> GrpcContext<'_, S> {
             AccessRequirement::Public | AccessRequirement::Authenticated => Action::Read,
         };
         let resource = resource.into();
-        if let Some(lockout) = self.principal.lockout(action, &resource) {
-            self.connection.preview_lockout(Some(lockout));
+        let is_allowed = self.principal.allows(action, &resource);
+        if (!is_allowed || self.principal.anonymous.clients)
+            && let Some(lockout) = self.principal.lockout(action, &resource)
+        {
+            // Neither a refused request nor a configuration that is read once leaves anything to review.
+            if !is_allowed || resource.kind == ResourceKind::Configs {
+                self.connection.session.keep_missing(&lockout);
+            }
+            self.connection.report(&lockout);
         }
-        if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
+        if is_allowed { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
     }
 
     /// Builds a successful response with the fields of `rest`.

@@ -22,7 +22,9 @@ use muster_core::access::ResourceKind;
 use muster_core::naming::ParamLimits;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
-use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
+use muster_protocols::grpc::{
+    ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer, ResourceUse, UsedResource,
+};
 use muster_protocols::grpc_handler;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -205,6 +207,32 @@ fn client(connection: &Connection) -> ClientId {
 }
 
 impl ConnectionObserver for GrpcNaming {
+    fn uses<'a>(&'a self, connections: &'a [ArcStr]) -> BoxFuture<'a, Option<Vec<ResourceUse>>> {
+        let ids = connections.to_vec();
+        Box::pin(async move {
+            let step = self.naming.step(move |naming, _| {
+                let mut uses = Vec::new();
+                for id in ids {
+                    let client = ClientId::Connection(id.clone());
+                    let published = naming.published_by(&client).into_iter().flatten();
+                    let subscribed = naming.subscribed_by(&client).into_iter().flatten();
+                    let used = published
+                        .map(|entry| UsedResource::Registration(entry.service))
+                        .chain(subscribed.map(|entry| UsedResource::Subscription(entry.service.clone())));
+                    uses.extend(used.map(|used| (id.clone(), used)));
+                }
+                uses
+            });
+            let mut uses = step.await.ok()?;
+            let watches = self.watches();
+            for id in connections {
+                let watch = |pattern| (id.clone(), UsedResource::Watch(ResourceKind::Services, pattern));
+                uses.extend(watches.patterns_of(id).into_iter().map(watch));
+            }
+            Some(uses)
+        })
+    }
+
     /// Creates the client before its first request is handled.
     fn on_connect<'a>(
         &'a self,

@@ -259,6 +259,7 @@ impl OpenedNode {
             status: Arc::clone(&status),
             store: store.clone(),
             access: access.clone(),
+            grpc: registry.services.grpc.clone(),
             configs: configs.clone(),
             data_file: data_dir.file(DATA_FILE),
             limits: super::setup::param_limits(context.settings),

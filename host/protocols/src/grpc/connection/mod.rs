@@ -8,6 +8,7 @@ mod session;
 
 pub(super) use outbox::{InflightRequest, OutgoingMessage, QueuedMessage};
 pub use outbox::{PushKey, PushProgress, ServerRequest};
+pub(super) use session::LoginState;
 
 use super::proxy::RelayedConnection;
 use arcstr::ArcStr;
@@ -249,14 +250,31 @@ impl Connection {
     /// Records why the client would be refused if logins were required; `None` if its credentials would
     /// suffice.
     pub(super) fn preview_lockout(&self, lockout: Option<Lockout>) {
-        if self.session.set_lockout(lockout) {
+        let is_changed = match lockout {
+            Some(missing @ Lockout::Forbidden(_)) => {
+                self.session.set_lockout(None);
+                self.session.keep_missing(&missing);
+                true
+            }
+            lockout => self.session.set_lockout(lockout),
+        };
+        if is_changed {
             self.report_lockout();
         }
     }
 
+    pub(super) fn agent(&self) -> &str {
+        self.setup().map_or("", |setup| &setup.agent)
+    }
+
+    /// Lists the client for one request.
+    pub(super) fn report(&self, lockout: &Lockout) {
+        self.session.report(self.agent(), lockout);
+    }
+
     /// Keeps the client listed while it is connected, even if it sends no further request.
     pub(super) fn report_lockout(&self) {
-        self.session.report_lockout(self.setup().map_or("", |setup| &setup.agent));
+        self.session.report_lockout(self.agent());
     }
 
     /// Returns whether the client may still be notified about `resource`. Its login may have ended, or its

@@ -12,12 +12,25 @@ use crate::access::Authenticator;
 use arc_swap::ArcSwapOption;
 use muster_core::Millis;
 use muster_core::access::{Account, Lockout, Login, LoginEnded, Principal, ResourceRef};
+use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Time for a client to renew a refused token before it is asked to reconnect. The Go SDK tries every 5 s.
 const RENEWAL_WAIT: Millis = Millis::from_secs(10);
+
+/// Maximum number of missing permissions that a connection keeps. The oldest is dropped.
+const MAX_MISSING: usize = 8;
+
+/// What the login of a connection allows now.
+pub(in crate::grpc) enum LoginState {
+    Valid(Principal),
+    /// The login of this user has ended, so the client gets no pushes if logins are required.
+    Ended(Arc<str>),
+    /// The client has presented no login yet, or this member cannot verify it.
+    Unknown,
+}
 
 /// Authentication state of one connection.
 pub(in crate::grpc) struct ConnectionSession {
@@ -28,8 +41,10 @@ pub(in crate::grpc) struct ConnectionSession {
     login: ArcSwapOption<Login>,
     /// The account of `login` when it was presented, which keeps the name of a removed key.
     account: ArcSwapOption<Account>,
-    /// Why the client is refused, or would be if logins were required.
+    /// Why its credentials are refused, or would be if logins were required.
     lockout: ArcSwapOption<Lockout>,
+    /// The permissions that its requests have lacked.
+    missing: Mutex<Vec<Lockout>>,
     missed_push: AtomicBool,
     /// When a request was first refused for its token.
     refused_at: OnceLock<Millis>,
@@ -51,6 +66,7 @@ impl ConnectionSession {
             login: ArcSwapOption::empty(),
             account: ArcSwapOption::empty(),
             lockout: ArcSwapOption::empty(),
+            missing: Mutex::default(),
             missed_push: AtomicBool::new(false),
             refused_at: OnceLock::new(),
             reconnecting: AtomicBool::new(false),
@@ -138,23 +154,62 @@ impl ConnectionSession {
         is_worthwhile && !self.reconnecting.swap(true, Ordering::Relaxed)
     }
 
-    /// Replaces the lockout reason, and returns whether it changed.
+    /// Replaces what is wrong with the credentials, and returns whether it changed.
     pub(super) fn set_lockout(&self, lockout: Option<Lockout>) -> bool {
-        let current = self.lockout.load();
-        // Valid credentials do not make up for a missing permission. The authenticator drops that entry once
-        // it is granted.
-        let is_retained = lockout.is_none() && matches!(current.as_deref(), Some(Lockout::Forbidden(_)));
-        let is_changed = !is_retained && current.as_deref() != lockout.as_ref();
+        let is_changed = self.lockout.load().as_deref() != lockout.as_ref();
         if is_changed {
             self.lockout.store(lockout.map(Arc::new));
         }
         is_changed
     }
 
-    pub(super) fn report_lockout(&self, agent: &str) {
-        if let (Some(authenticator), Some(lockout)) = (self.authenticator.get(), &*self.lockout.load()) {
-            let address = self.stated_address.get().copied().unwrap_or(self.address);
-            authenticator.report_lockout(address, agent, lockout);
+    /// Reports a missing permission for as long as the connection lasts. The authenticator hides it once it
+    /// is granted.
+    pub(in crate::grpc) fn keep_missing(&self, lockout: &Lockout) {
+        let mut missing = self.missing.lock();
+        if !missing.contains(lockout) {
+            if missing.len() >= MAX_MISSING {
+                missing.remove(0);
+            }
+            missing.push(lockout.clone());
         }
+    }
+
+    /// Returns the address under which the client is listed.
+    pub(in crate::grpc) fn listed_address(&self) -> IpAddr {
+        self.stated_address.get().copied().unwrap_or(self.address)
+    }
+
+    /// Returns what the login allows now, or `None` if there is nothing to review: the client has made no
+    /// request, is an administrator, or is listed for its credentials anyway.
+    pub(in crate::grpc) fn login_state(&self) -> Option<LoginState> {
+        let authenticator = self.authenticator.get()?;
+        let Some((login, user)) = self.login.load_full().zip(self.user()) else {
+            return self.lockout.load().is_none().then_some(LoginState::Unknown);
+        };
+        if self.missed_push.load(Ordering::Relaxed) && self.login_ended().is_some() {
+            return Some(LoginState::Ended(user));
+        }
+        // An idle client does not present the token that it has renewed.
+        let expires = login.expires.map(|_| Millis(u64::MAX));
+        match authenticator.resume(&Login { credential: login.credential.clone(), expires }, self.address) {
+            Ok(principal) if principal.account.as_ref().is_some_and(|account| account.is_admin) => None,
+            Ok(principal) => Some(LoginState::Valid(principal)),
+            Err(LoginEnded::Revoked) => Some(LoginState::Ended(user)),
+            Err(LoginEnded::Expired) => Some(LoginState::Unknown),
+        }
+    }
+
+    pub(super) fn report(&self, agent: &str, lockout: &Lockout) {
+        if let Some(authenticator) = self.authenticator.get() {
+            authenticator.report_lockout(self.listed_address(), agent, lockout);
+        }
+    }
+
+    pub(super) fn report_lockout(&self, agent: &str) {
+        if let Some(lockout) = &*self.lockout.load() {
+            self.report(agent, lockout);
+        }
+        self.missing.lock().iter().for_each(|lockout| self.report(agent, lockout));
     }
 }

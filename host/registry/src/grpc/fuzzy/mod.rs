@@ -143,6 +143,13 @@ impl FuzzyWatches {
         Self { held_until: until + HOLD_RELEASE_DELAY, ..Self::default() }
     }
 
+    /// Returns the patterns that connection `id` watches.
+    pub(super) fn patterns_of(&self, id: &ArcStr) -> Vec<FuzzyPattern> {
+        let from = self.watchers.range((id.clone(), ArcStr::new())..).map(|(watcher, _)| watcher);
+        let own = from.take_while(|(watcher, _)| watcher == id);
+        own.filter_map(|(_, text)| Some(self.patterns.get(text)?.pattern.clone())).collect()
+    }
+
     /// Starts a watch for connection `id`. Call [`FuzzyWatches::compare`] next, with services that were
     /// looked up after this call, so that no change is missed.
     ///
