@@ -1,13 +1,14 @@
 //! `muster plugin grant|revoke|grants`: manages the cluster's host and secret grants for health checks.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, print_line, runtime};
+use super::super::{Failure, exit, print_line, runtime, warn};
 use crate::output::OutputArgs;
 use muster_api::Route;
 use muster_api::plugins::{
     GrantPluginAccess, ListPluginGrants, PluginAccess, PluginGrantParams, PluginGrants, PluginLimits,
     RevokePluginAccess,
 };
+use muster_core::host_rule::{HostRule, effective_hosts};
 use std::fmt::Write;
 
 #[derive(Debug, clap::Args)]
@@ -80,7 +81,51 @@ pub(super) fn grant(GrantArgs { change, clear }: &GrantArgs) -> Result<u8, Failu
 }
 
 pub(super) fn revoke(RevokeArgs { change, all }: &RevokeArgs) -> Result<u8, Failure> {
-    change.send(&RevokePluginAccess { grant: change.params(), all: *all })
+    runtime()?.block_on(async {
+        // The permission to revoke does not include that to list.
+        let before = change.server.call(&ListPluginGrants { name: Some(change.name.clone()) }).await;
+        let request = RevokePluginAccess { grant: change.params(), all: *all };
+        let after = change.server.call(&request).await?.data;
+        print_line(&as_text(&after));
+        ensure_revoked(change, &after)?;
+        for grants in before.iter().flat_map(|listed| &listed.data) {
+            let PluginAccess { hosts, secrets } = &grants.by_cluster.access;
+            let is_granted = |host: &&String| host.trim().parse().is_ok_and(|one| rules(hosts).contains(&one));
+            let hosts = change.hosts.iter().filter(|host| !is_granted(host));
+            let secrets = change.secrets.iter().filter(|name| !secrets.iter().any(|one| one == name.trim()));
+            for absent in hosts.chain(secrets) {
+                warn(format!("nothing to revoke: {} had no cluster-wide grant of {absent}", change.name));
+            }
+        }
+        Ok(exit::OK)
+    })
+}
+
+fn rules(hosts: &[String]) -> Vec<HostRule> {
+    hosts.iter().filter_map(|host| host.trim().parse().ok()).collect()
+}
+
+/// Returns the hosts and secrets of `change` that `access` includes, in whole or in part.
+fn included(change: &GrantChangeArgs, access: &PluginAccess) -> Vec<String> {
+    // Whether a name lies within a network depends on its records, so that is no rule.
+    let hosts = rules(&effective_hosts(&rules(&change.hosts), &rules(&access.hosts)));
+    let secrets = access.secrets.iter().filter(|one| change.secrets.iter().any(|name| name.trim() == *one));
+    hosts.iter().map(ToString::to_string).chain(secrets.cloned()).collect()
+}
+
+/// Fails if the plugin still has some of the access that `change` names.
+fn ensure_revoked(change: &GrantChangeArgs, grants: &PluginGrants) -> Result<(), Failure> {
+    let remaining = included(change, &grants.in_force);
+    if remaining.is_empty() {
+        return Ok(());
+    }
+    let name = &grants.name;
+    let cause = if included(change, &grants.by_file.access).is_empty() {
+        format!("another of the cluster grants {}; revoke that too", list(&grants.by_cluster.access.hosts))
+    } else {
+        format!("[plugins.grants.{name}] in the node's settings; remove it there on every member, and reload")
+    };
+    Err(Failure::failed(format!("{name} still has {}, through {cause}", list(&remaining))))
 }
 
 pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
@@ -131,6 +176,19 @@ fn list(texts: &[String]) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_wider_grant_includes_a_revoked_host() {
+        #[derive(clap::Parser)]
+        struct Arguments {
+            #[command(flatten)]
+            change: GrantChangeArgs,
+        }
+        let line = ["revoke", "PING", "--hosts", "10.0.0.1:443,10.0.0.1:80,auth.example:443"];
+        let change = <Arguments as clap::Parser>::parse_from(line).change;
+        let access = PluginAccess { hosts: vec!["10.0.0.0/8:443".into()], secrets: vec!["other".into()] };
+        assert_eq!(included(&change, &access), ["10.0.0.1:443"]);
+    }
 
     #[test]
     fn output_shows_requested_granted_and_effective() {

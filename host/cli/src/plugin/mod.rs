@@ -37,6 +37,8 @@ pub(super) enum Command {
     /// requested, granted and effective access.
     Grant(grants::GrantArgs),
     /// Revoke cluster-wide grants; [plugins.grants.NAME] in a node's settings is unaffected
+    ///
+    /// Exits with 1 if another grant still gives a host or secret that you name, on the node that responds.
     Revoke(grants::RevokeArgs),
     /// Show the requested, granted and effective access of health checks
     Grants(grants::GrantListArgs),
