@@ -32,6 +32,7 @@ mod poll;
 mod proposal_index;
 mod proposals;
 mod read;
+mod repetition;
 mod reseal;
 mod rotation;
 mod rules;

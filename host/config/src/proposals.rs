@@ -13,12 +13,16 @@ use muster_core::persist::outcome::EditOutcome;
 use muster_core::persist::{ChangeCommand, Row, RowKey};
 
 impl ConfigService {
-    /// Stores a change as a proposal of the authenticated `author`, and returns its id.
+    /// Stores a change as a proposal of the authenticated `author`, and returns its id. Repeating it
+    /// returns the same id while that proposal waits.
     pub(crate) async fn propose(
         &self,
         admitted: Admitted,
         author: &Author,
     ) -> Result<Box<str>, PublishError> {
+        if let Some(id) = Box::pin(self.identical_proposal(admitted.change(), author)).await {
+            return Ok(id);
+        }
         let bytes = admitted.change().bytes();
         let (Change { edits, comment, replaces }, verdicts) = admitted.into_parts();
         let terms = EditTerms { comment, ..EditTerms::default() };

@@ -194,6 +194,8 @@ class Run {
       page.url() === address ? undefined : /proposals\?id=([^&]+)/.exec(page.url())?.[1];
     return async () => {
       if (await press(request, async () => !!proposed())) {
+        // An identical proposal that still waits is not stored again.
+        if (this.model.proposals.some(({ id }) => id === proposed())) return true;
         this.model.proposals.push({ id: proposed() ?? '', kind, origin, base, content, state: 'waiting' });
         return true;
       }

@@ -45,6 +45,8 @@ types! {
         pub encrypted_data_key: Option<String>,
         /// Keeps `desc`, `use`, `effect` and `schema` if the request lacks them.
         pub keep_notes: Option<bool>,
+        /// Writes nothing, not even a history record, if the content and the metadata are stored already.
+        pub skip_identical: Option<bool>,
         /// Fails if the version exists with another MD5. Send `0` to create only.
         pub cas_md5: Option<String>,
         /// Addresses separated by commas.

@@ -93,6 +93,7 @@ pub(super) async fn publish(
     mut publish: PublishConfig,
     terms: ConfigTerms,
 ) -> Result<HeaderMap, Failure> {
+    publish.skip_identical = Some(true);
     if has_terms(&terms) {
         return Ok(server.call(&WriteConfig { publish, terms }).await?.headers);
     }

@@ -90,7 +90,8 @@ pub(super) fn revoke(RevokeArgs { change, all }: &RevokeArgs) -> Result<u8, Fail
         ensure_revoked(change, &after)?;
         for grants in before.iter().flat_map(|listed| &listed.data) {
             let PluginAccess { hosts, secrets } = &grants.by_cluster.access;
-            let is_granted = |host: &&String| host.trim().parse().is_ok_and(|one| rules(hosts).contains(&one));
+            let is_granted =
+                |host: &&String| host.trim().parse().is_ok_and(|one| rules(hosts).contains(&one));
             let hosts = change.hosts.iter().filter(|host| !is_granted(host));
             let secrets = change.secrets.iter().filter(|name| !secrets.iter().any(|one| one == name.trim()));
             for absent in hosts.chain(secrets) {

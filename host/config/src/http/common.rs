@@ -80,8 +80,17 @@ pub(super) fn author(call: &Call<'_>) -> Author {
 
 /// Publishes the request's content, and reports any syntax error in a header of `response`.
 pub(super) async fn publish(call: &Call<'_>, response: HttpResponse) -> HttpResult {
-    let publication = publication(call)?;
-    Ok(with_warning(response, call.app.configs.publish(publication, author(call)).await?))
+    let change = Edit::from(publication(call)?).into();
+    Ok(with_warning(response, apply_publish(call, change).await?))
+}
+
+/// Applies a publish. With `skipIdentical=true`, one that changes nothing leaves no history record.
+pub(super) async fn apply_publish(call: &Call<'_>, change: Change) -> Result<PublishWarnings, ApiError> {
+    let configs = &call.app.configs;
+    if call.params.flag("skipIdentical", BoolSyntax::Strict)? == Some(true) {
+        return Ok(configs.apply_unless_stored(change, author(call)).await?);
+    }
+    Ok(configs.apply(change, author(call)).await?)
 }
 
 /// Reads the parameters of a publish.

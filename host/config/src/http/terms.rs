@@ -69,7 +69,7 @@ pub(super) fn conditions(version: &str, terms: ConfigTerms) -> Result<Vec<Expect
 
 async fn write(call: &Call<'_>) -> HttpResult {
     let change = on_terms(call, common::publication(call)?.into())?;
-    let warning = call.app.configs.apply(change, common::author(call)).await?;
+    let warning = common::apply_publish(call, change).await?;
     Ok(common::with_warning(reply::data(&true)?, warning))
 }
 

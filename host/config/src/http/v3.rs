@@ -121,7 +121,7 @@ async fn update_metadata(call: &Call<'_>) -> Result<bool, ApiError> {
     let description = call.params.raw("desc").map(Into::into);
     let tags = call.params.raw("configTags").map(parse_tags);
     let edit = Edit::new(key, ConfigOp::Annotate { description, tags });
-    call.app.configs.apply(edit.into(), common::author(call)).await?;
+    call.app.configs.apply_unless_stored(edit.into(), common::author(call)).await?;
     Ok(true)
 }
 

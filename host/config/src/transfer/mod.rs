@@ -201,7 +201,8 @@ impl ConfigService {
         while pending.len() > 0 {
             let mut batch = Vec::new();
             for (key, admitted) in pending.by_ref().take(IMPORT_BATCH_SIZE) {
-                batch.push(async move { (key, async { self.commit(admitted?, author).await }.await) });
+                let commit = async move { self.commit_unless_stored(admitted?, author).await };
+                batch.push(async move { (key, commit.await) });
             }
             let mut failure = None;
             for (key, published) in join_all(batch).await {
