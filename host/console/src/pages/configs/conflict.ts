@@ -2,7 +2,7 @@
 import { call } from '../../api/client';
 import { betaSource, betasOf, type Draft, newDraft, type Snapshot } from './draft';
 import { merge } from './editor/merge';
-import { ABSENT, type ConfigKey, type ConfigState, editable, isSameRule, published } from './model';
+import { ABSENT, type ConfigKey, type ConfigState, editable, formatOf, isSameRule, published } from './model';
 
 /**
  * - `fork`: the draft takes a beta to everyone, but the published version has or may have changed since
@@ -34,7 +34,7 @@ export async function findFork(config: ConfigKey, beta: NonNullable<Draft['sourc
 
 function merged(draft: Draft, from: Snapshot, to: Snapshot): Pick<Draft, 'content' | 'type'> {
   return {
-    content: merge(from.content, draft.content, to.content, draft.type),
+    content: merge(from.content, draft.content, to.content, formatOf(draft.key.dataId, draft.type)),
     type: draft.type === from.type ? to.type : draft.type,
   };
 }

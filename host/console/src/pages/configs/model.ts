@@ -40,6 +40,12 @@ export function editable(type: ConfigType): ConfigType {
   return type === 'unset' ? 'text' : type;
 }
 
+/** Returns the format in which clients parse a content, and the node checks it: by the extension, or else the type. */
+export function formatOf(dataId: string, type: ConfigType): ConfigType {
+  const extension = typeOfName(dataId);
+  return isChecked(extension) ? extension : editable(type);
+}
+
 export function named({ namespaceId, groupName, dataId }: ConfigKey): Named {
   return { namespace: namespaceId, group: groupName, name: dataId };
 }

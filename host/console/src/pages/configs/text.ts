@@ -277,6 +277,10 @@ export const text = {
   rollBack: tr('Roll back to this version', '回滚到此版本'),
   restore: tr('Restore', '恢复'),
   undo: tr('Roll back to before it', '回滚到变更前'),
+  undoesLater: tr(
+    (count: number, times: string) => `A rollback also undoes ${plural(count, 'later change')}: ${times}`,
+    (count, times) => `回滚还会撤销之后的 ${count} 次变更：${times}`,
+  ),
 
   client: tr('Client', '客户端'),
   version: tr('Version', '版本'),

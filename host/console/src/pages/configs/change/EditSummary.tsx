@@ -4,7 +4,7 @@ import { Badge } from '../../../ui/Status';
 import { common } from '../../../ui/text';
 import { type KeyChange, keyChanges } from '../editor/keys';
 import { countLines, hasConflictMarkers } from '../editor/merge';
-import { type ConfigType, editable } from '../model';
+import { type ConfigType, formatOf } from '../model';
 import { Shortened } from '../Shortened';
 import { text } from '../text';
 import type { EditReview } from './change';
@@ -67,7 +67,7 @@ function details(version: EditReview['before']): [name: string, value: string][]
 
 /** What an edit changes: keys or lines, and details. */
 export function EditSummary({
-  edit: { action, before, after, syntaxError },
+  edit: { action, dataId, before, after, syntaxError },
 }: {
   edit: EditReview;
 }): JSX.Element | null {
@@ -84,7 +84,7 @@ export function EditSummary({
   // A beta has no details of its own.
   const changed =
     after.rule && action === 'publish' ? [] : details(after).filter(([name, value]) => old.get(name) !== value);
-  const type = syntaxError || hasConflictMarkers(after.content ?? '') ? undefined : editable(after.type);
+  const type = syntaxError || hasConflictMarkers(after.content ?? '') ? undefined : formatOf(dataId, after.type);
   return (
     <>
       {after.content !== null && before?.content !== null && (

@@ -7,7 +7,7 @@ import { Badge, Status } from '../../../ui/Status';
 import type { Tone } from '../../../ui/tone';
 import { Diff } from '../detail/Diff';
 import type { Layout } from '../editor/mount';
-import { editable, shortRule } from '../model';
+import { formatOf, shortRule } from '../model';
 import { problemsOf } from '../problems';
 import { proposalText } from '../proposalText';
 import { Concealed, SecretBadge } from '../Secret';
@@ -99,7 +99,7 @@ function EditDiff({ edit, layout, isPast, onChange }: DiffProps): JSX.Element {
   return (
     <Diff
       layout={layout}
-      type={editable((after ?? before)?.type ?? 'text')}
+      type={formatOf(edit.dataId, (after ?? before)?.type ?? 'text')}
       original={before?.content ?? ''}
       value={after?.content ?? ''}
       problems={problems}

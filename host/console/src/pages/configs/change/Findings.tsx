@@ -5,7 +5,7 @@ import { label } from '../../../lib/i18n';
 import { errorText } from '../../../ui/ErrorState';
 import { Status } from '../../../ui/Status';
 import { endingOf, hasMixedEndings } from '../editor/lines';
-import { editable, isChecked, TYPE_NAMES } from '../model';
+import { editable, formatOf, isChecked, TYPE_NAMES } from '../model';
 import { describeProblem, problemsOf } from '../problems';
 import { proposalText } from '../proposalText';
 import { Shortened } from '../Shortened';
@@ -51,9 +51,10 @@ export function Findings({ edit, isValidated = true }: { edit: EditReview; isVal
   const { action, after, syntaxError, refusal, skipped } = edit;
   const problems = problemsOf(edit);
   const isParsed = isValidated && action === 'publish' && !syntaxError && (!refusal || hasErrors(edit));
+  const format = after && formatOf(edit.dataId, after.type);
   return (
     <>
-      {isParsed && after && isChecked(after.type) && <Status tone="good">{text.valid(TYPE_NAMES[after.type])}</Status>}
+      {isParsed && format && isChecked(format) && <Status tone="good">{text.valid(TYPE_NAMES[format])}</Status>}
       <Shortened items={problems} limit={SHOWN}>
         {(shown) =>
           [...shown.entries()].map(([position, problem]) => (

@@ -9,7 +9,7 @@ import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
 import { CloneDialog } from '../list/CloneDialog';
 import { listText } from '../list/text';
-import { published, shortRule } from '../model';
+import { formatOf, published, shortRule } from '../model';
 import { Concealed } from '../Secret';
 import { secretText } from '../secretText';
 import { text } from '../text';
@@ -82,7 +82,7 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
           ) : (
             <Diff
               layout={diffLayout()}
-              type={draft.base.type}
+              type={formatOf(config.dataId, draft.base.type)}
               original={state.content ?? ''}
               value={content}
               left={{ title: version ? text.published : namespace, note: versionNote(published(state)) }}

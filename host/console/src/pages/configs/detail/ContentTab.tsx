@@ -9,7 +9,7 @@ import { Notice } from '../../../ui/Notice';
 import { findConflict } from '../conflict';
 import { comparedVersion, lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
-import { ABSENT, type ConfigVersion, published } from '../model';
+import { ABSENT, type ConfigVersion, formatOf, published } from '../model';
 import { proposalText } from '../proposalText';
 import { Concealed } from '../Secret';
 import { StopBetaDialog } from '../StopBetaDialog';
@@ -97,7 +97,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
         <>
           <Diff
             layout={layout}
-            type={draft.type}
+            type={formatOf(config.dataId, draft.type)}
             original={isAgainstBeta ? comparedVersion(draft).content : (state.content ?? '')}
             value={draft.content}
             left={

@@ -1,11 +1,12 @@
 import { type UseQueryResult, useQuery } from '@tanstack/preact-query';
 import type { JSX } from 'preact';
 import { call, type Schemas } from '../../../api/client';
+import { dateTime } from '../../../lib/format';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Segmented } from '../../../ui/Segmented';
 import type { Details, Draft } from '../draft';
-import { type ConfigKey, type ConfigType, editable, published } from '../model';
+import { type ConfigKey, type ConfigType, editable, formatOf, published } from '../model';
 import { Concealed } from '../Secret';
 import { text } from '../text';
 import { Diff, diffLayout } from './Diff';
@@ -54,7 +55,18 @@ const COMPARISONS = [
   { id: 'published', label: text.againstCurrent },
 ];
 
-export function HistoryDiff({ editing, change }: { editing: Editing; change: Change }): JSX.Element {
+const MAX_NAMED = 3;
+
+interface Props {
+  editing: Editing;
+  change: Change;
+  /** The changes of the same version that followed it, newest first. */
+  later: Change[];
+}
+
+export function HistoryDiff({ editing, change, later }: Props): JSX.Element {
+  const times = later.slice(0, MAX_NAMED).map(({ at }) => dateTime(at));
+  const undone = [...times, ...(later.length > MAX_NAMED ? ['…'] : [])].join(', ');
   // The start of a beta has no earlier content of its own.
   const [against, setAgainst] = useParam('against', change.rule && !change.before ? 'published' : 'previous');
   const query = useRevisions(editing.config, change);
@@ -70,6 +82,7 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
     return { content: revision.content, type: editable(revision.type), rule, details, ...(running && origin) };
   }
   const shown = after ?? before;
+  const format = formatOf(editing.config.dataId, shown?.type ?? 'text');
   const sides =
     against === 'published'
       ? {
@@ -101,12 +114,13 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
           )}
         </div>
       </div>
+      {later.length > 0 && <p class="findings warning">{text.undoesLater(later.length, undone)}</p>}
       <Async query={query}>
         {() =>
           editing.isConcealed ? (
             <Concealed onReveal={() => editing.setRevealed(true)} />
           ) : (
-            <Diff layout={diffLayout()} type={shown?.type ?? 'text'} {...sides} />
+            <Diff layout={diffLayout()} type={format} {...sides} />
           )
         }
       </Async>

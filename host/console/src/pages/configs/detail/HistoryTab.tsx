@@ -50,6 +50,7 @@ export function HistoryTab({ editing }: { editing: Editing }): JSX.Element {
       {({ items, total }) => {
         const selected = items.find(({ id }) => id === selectedId) ?? items[0];
         if (!selected) return <Empty icon={History} title={text.noHistory} />;
+        const later = items.slice(0, items.indexOf(selected)).filter(({ version }) => version === selected.version);
         return (
           <div class="history">
             <ol class="history-list" aria-label={text.history}>
@@ -67,7 +68,7 @@ export function HistoryTab({ editing }: { editing: Editing }): JSX.Element {
                 <li class="muted">{common.notListed(total - MAX_CHANGES)}</li>
               )}
             </ol>
-            <HistoryDiff key={selected.id} editing={editing} change={selected} />
+            <HistoryDiff key={selected.id} editing={editing} change={selected} later={later} />
           </div>
         );
       }}

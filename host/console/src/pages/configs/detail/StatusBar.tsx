@@ -7,7 +7,7 @@ import { Status } from '../../../ui/Status';
 import { lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
 import { problemOffset } from '../editor/problem';
-import { type ConfigType, isChecked, TYPE_NAMES, TYPES } from '../model';
+import { type ConfigType, formatOf, isChecked, TYPE_NAMES, TYPES } from '../model';
 import { text } from '../text';
 import type { Editing } from './useEditing';
 
@@ -34,6 +34,7 @@ export function StatusBar({
     view.dispatch({ selection: { anchor: problemOffset(view.state.doc, problem) }, scrollIntoView: true });
     view.focus();
   }
+  const format = formatOf(draft.key.dataId, draft.type);
   let status = <Status tone="muted">{check.error ? errorText(check.error) : text.notChecked}</Status>;
   if (problem) {
     status = (
@@ -41,8 +42,7 @@ export function StatusBar({
         <Status tone={problem.tone}>{dotted(text.problemCount(check.problems.length), unplaced?.message)}</Status>
       </button>
     );
-  } else if (check.result && isChecked(draft.type))
-    status = <Status tone="good">{text.valid(TYPE_NAMES[draft.type])}</Status>;
+  } else if (check.result && isChecked(format)) status = <Status tone="good">{text.valid(TYPE_NAMES[format])}</Status>;
   const setEnding = (lineEnding: LineEnding): void =>
     change({ lineEnding, content: withEnding(lineEnding, draft.content) });
   return (

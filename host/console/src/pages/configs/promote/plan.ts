@@ -2,15 +2,14 @@ import type { Planned } from '../change/change';
 import { type Pair, planCopy, planPublish } from '../change/copy';
 import { type KeyChange, keyChanges } from '../editor/keys';
 import { canTakeKeys, takeKeys } from '../editor/take';
-import { type ConfigType, editable, published, typeOfName } from '../model';
+import { type ConfigType, formatOf, published } from '../model';
 import { t } from './text';
 
 /** What is taken of a configuration: some keys, or the whole content of one that is new or has no keys. */
 export type Choice = ReadonlySet<string> | 'all';
 
 function syntaxOf({ target, into }: Pair): ConfigType {
-  const type = editable(published(into)?.type ?? 'text');
-  return type === 'text' ? typeOfName(target.dataId) : type;
+  return formatOf(target.dataId, published(into)?.type ?? 'text');
 }
 
 /** Returns the keys that differ, or `undefined` if only the whole content can be taken. */
