@@ -61,7 +61,7 @@ fn warning(
         let more = if keys.len() > names.len() { " and others" } else { "" };
         what = format!("{what}: {}{more}", names.join(", "));
     }
-    let advice = "see `muster access key list`; add a new key, give it to the old one's users, and remove the \
-                  old one";
+    let advice = "see `muster access key list`; add a new key, give it to the old one's users, and remove \
+                  the old one";
     Some(CodedFinding { code: code.into(), what, advice: advice.into() })
 }

@@ -20,7 +20,7 @@ impl AccessControl {
         }
     }
 
-    /// Unassigns a role from one user, or else deletes the role. Returns `false` if there is nothing to remove.
+    /// Unassigns a role from one user, or else deletes the role. Returns `false` if neither exists.
     ///
     /// # Errors
     /// Fails if no administrator would remain; see also [`AccessError`].
