@@ -26,6 +26,14 @@ fn a_key_that_is_about_to_expire_is_reported_until_it_is_removed() {
     muster(&admin, 0, "access key remove nightly", "");
     assert!(!muster(&admin, 0, "status", "healthy").contains("API key"));
     assert_eq!(days_left(), 15);
+
+    let created =
+        admin.send("POST", "/nacos/v3/admin/muster/access/key?name=old&permissions=audit/*%3Dr&days=0");
+    assert!(muster(&admin, 0, "status", "an API key expired at").contains("UTC: old"));
+    let holder = UserSession { node: &node, token: created.data()["key"].as_str().expect("a key").into() };
+    assert!(!muster(&holder, 1, "audit", "the API key in MUSTER_TOKEN has expired").contains("muster login"));
+    muster(&admin, 0, "access key remove old", "");
+    muster(&holder, 1, "audit", "the API key in MUSTER_TOKEN is removed");
 }
 
 #[test]

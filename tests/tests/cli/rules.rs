@@ -129,6 +129,13 @@ fn approval_and_syntax_rules_are_reloaded_and_a_missing_role_is_reported() {
     muster(&admin, 0, "access role unassign role-of-bob bob", "Removed");
     muster(&admin, 0, "status", warning);
 
+    let unknown = "exempts a user or key that does not exist";
+    admin.create_user("robot", &[]);
+    muster(&admin, 0, "access key add deploy --allow *:*:*=rw", "");
+    assert!(!muster(&admin, 0, "status", "healthy").contains(unknown));
+    muster(&admin, 0, "access key remove deploy", "");
+    muster(&admin, 0, "status", unknown);
+
     reload(&mut node, settings());
     assert_eq!(["G", "H"].map(|group| publish(&node, group)), [200, 200]);
 }

@@ -318,6 +318,25 @@ fn waiting_and_ended_proposals_are_encrypted_too() {
 }
 
 #[test]
+fn backups_and_exports_of_secrets_are_audited() {
+    let node = Node::with(with_keys(Config::new(), &[1]));
+    bootstrap_admin(&node);
+    publish(&node, "cipher-a", PLAIN, "").is(200, "true");
+    publish(&node, "open", "open", "").is(200, "true");
+    let admin = UserSession::admin(&node).token;
+    for choice in ["skip", "include"] {
+        muster_as(&node, &admin, &["config", "export", "--secrets", choice, &path(&node, choice)]);
+    }
+    muster_as(&node, &admin, &["backup", "--out", &path(&node, "backup")]);
+    let entries = muster_as(&node, &admin, &["audit", "--actor", "nacos"]);
+    let notes: Vec<_> = entries.lines().filter_map(|line| line.strip_prefix("    ")).collect();
+    assert_eq!(
+        notes,
+        ["requested a backup", "exported secrets in plain text: 1, such as public/DEFAULT_GROUP/cipher-a"]
+    );
+}
+
+#[test]
 fn a_password_in_the_place_of_a_key_is_not_logged() {
     let validator =
         "[[validator]]\nplugin = 'json-schema'\nrules = 'DEFAULT_GROUP/schema'\nmode = 'refuse'\n";

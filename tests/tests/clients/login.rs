@@ -136,6 +136,41 @@ fn switching_logins_on_keeps_running_java_clients_working() {
     fixtures.iter().for_each(|fixtures| fixtures.assert_works(&node, "login"));
 }
 
+/// This SDK neither repeats a registration nor renews its token early.
+#[test]
+fn python_gets_the_permissions_that_status_names_and_survives_repeated_provisioning() {
+    let mut node = Node::start();
+    bootstrap_admin(&node);
+    let password = format!("{MARKER}-app");
+    UserSession::admin(&node).create_user("app", &[]);
+    let clients = Client::start_logged_in(&[&PYTHON_3], node.port(), NAMESPACE, "app", &password);
+    let fixture = clients.into_iter().map(ClientFixture::new).next().expect("a client");
+    let ClientFixture { client, service, ip, .. } = &fixture;
+    let resource = format!("{NAMESPACE}:DEFAULT_GROUP:naming/{service}");
+    for (verb, action) in [("read", "r"), ("write", "w")] {
+        let status = run_cli(&node, &["status"]);
+        assert!(status.contains(&format!("may not {verb} {resource:?}")), "{status}");
+        run_cli(&node, &["access", "role", "grant", "role-of-app", &resource, action]);
+    }
+    let status = run_cli(&node, &["status"]);
+    assert!(status.contains("No client seen"), "{status}");
+
+    node.stop();
+    node.start_again_with(Config::new().text("access", "clients", "login"));
+    wait_registered(&node, std::slice::from_ref(&fixture));
+    let admin = UserSession::admin(&node);
+    let set_password = |password: &str| {
+        admin.send("PUT", &format!("/nacos/v1/auth/users?username=app&newPassword={password}")).json();
+    };
+    set_password(&password);
+    add_instance(&admin, service, ip);
+    client.wait_change(service, RELOGIN_TIMEOUT, &[healthy_host(ip, 8080), healthy_host(ip, 8081)]);
+
+    set_password(&format!("{MARKER}-other"));
+    let status = run_cli(&node, &["status"]);
+    assert!(status.contains(r#"is connected as "app", whose login has ended"#), "{status}");
+}
+
 /// Starts providers with the SDKs that keep a token until it is due to expire.
 fn start_providers(node: &Node) -> Vec<ClientFixture> {
     UserSession::admin(node).create_user("app", &[("team-a:*:*", "rw")]);

@@ -3,6 +3,7 @@
 use crate::common::{LONG_LIVED, instance_body, secs, service_body};
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, admin_password, bootstrap_admin, log_in, start_with_auth, token_of};
+use muster_tests::nacos::{PASSWORD, PASSWORD_HASH};
 use muster_tests::node::binary;
 use muster_tests::process::Process;
 use muster_tests::secrets::MARKER;
@@ -300,6 +301,124 @@ fn status_lists_the_clients_that_logins_would_lock_out() {
     );
     expected.retain(|line| !line.contains("lacking") && !line.contains("later"));
     wait_listed(&expected);
+}
+
+/// Returns the clients that `muster status` lists, without their addresses, agents and ages.
+fn listed(node: &Node) -> Vec<String> {
+    let output = muster(node, &["status"]);
+    let clients = output.lines().filter(|line| line.starts_with("- 127.0.0.1 (Nacos-"));
+    clients.filter_map(|line| Some(line.split_once(") ")?.1.split(", last ").next()?.to_owned())).collect()
+}
+
+#[test]
+fn status_judges_what_an_idle_connection_uses_in_both_modes() {
+    for mode in ["open", "login"] {
+        let node = Node::with(Config::new().text("access", "clients", mode));
+        bootstrap_admin(&node);
+        let admin = UserSession::admin(&node);
+        let needed = [
+            ("public:DEFAULT_GROUP:naming/provided", "w", "write"),
+            ("public:DEFAULT_GROUP:naming/orders", "r", "read"),
+            ("public:G:config/orders", "r", "read"),
+        ];
+        let token = admin.create_user("app", &needed.map(|(resource, action, _)| (resource, action))).token;
+        let Subscriber { grpc, token, .. } = Subscriber::new(&node, token, "orders");
+        let change_instance = |kind| {
+            let body = instance_body(kind, "provided", "127.3.0.9", "");
+            grpc.call_with_token(&token, "InstanceRequest", &body).ok("InstanceResponse");
+        };
+        let change_grant = |method, resource: &str, action: &str| {
+            let grant = format!("role=role-of-app&resource={resource}&action={action}");
+            admin.send(method, &format!("/nacos/v1/auth/permissions?{grant}")).json();
+        };
+        change_instance("registerInstance");
+        assert_eq!(listed(&node), [""; 0], "{mode}");
+        for (resource, action, verb) in needed {
+            change_grant("DELETE", resource, action);
+            assert_eq!(listed(&node), [format!(r#"is "app", who may not {verb} "{resource}""#)], "{mode}");
+            change_grant("POST", resource, action);
+        }
+        change_instance("deregisterInstance");
+        change_grant("DELETE", needed[0].0, "w");
+        assert_eq!(listed(&node), [""; 0], "{mode}");
+
+        admin.send("PUT", &format!("/nacos/v1/auth/users?username=app&newPassword={MARKER}-new")).json();
+        assert_eq!(listed(&node), [r#"is connected as "app", whose login has ended"#], "{mode}");
+    }
+}
+
+#[test]
+fn status_names_refused_clients() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let token = admin.create_user("app", &[("public:*:naming/orders", "r")]).token;
+    let [grpc, anonymous] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
+    let register = instance_body("registerInstance", "provided", "127.3.0.9", "");
+    let query = service_body("carts", "");
+    for response in [
+        grpc.call_with_token(&token, "InstanceRequest", &register),
+        grpc.call_with_token(&token, "ServiceQueryRequest", &query),
+        anonymous.call("ServiceQueryRequest", &query),
+    ] {
+        assert_eq!(response.json["errorCode"], 403);
+    }
+    assert_eq!(
+        listed(&node),
+        [
+            r#"is "app", who may not read "public:DEFAULT_GROUP:naming/carts""#,
+            r#"is "app", who may not write any service"#,
+            "sends no credentials"
+        ]
+    );
+    admin.send("POST", "/nacos/v1/auth/permissions?role=role-of-app&resource=public:*:*&action=rw").json();
+    assert_eq!(listed(&node), ["sends no credentials"]);
+}
+
+#[test]
+fn status_says_that_a_connection_without_a_login_is_not_checked() {
+    let node = Node::start();
+    bootstrap_admin(&node);
+    let gap = "some have not presented a login";
+    assert!(!muster(&node, &["status"]).contains(gap));
+    let _early = Subscriber::new(&node, token_of(&log_in(&node, "later", MARKER)), "orders");
+    assert!(muster(&node, &["status"]).contains(gap));
+}
+
+#[test]
+fn setting_the_same_password_ends_no_login_on_any_route() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let import = |item: Value| {
+        let request = Request::new("POST", "/nacos/v3/admin/muster/import")
+            .header("Authorization", &format!("Bearer {}", admin.token))
+            .body("application/json", json!({"access": [item]}).to_string());
+        node.send(&request).data()["results"][0]["status"].clone()
+    };
+    import(json!({"user": ["app", PASSWORD_HASH]}));
+    admin.grant("apps", "app", &[("public:*:*", "r")]);
+    let app = UserSession { node: &node, token: token_of(&log_in(&node, "app", PASSWORD)) };
+    let subscriber = Subscriber::new(&node, app.token.clone(), "orders");
+
+    // Nacos stores another hash whenever the password is set.
+    assert_eq!(import(json!({"user": ["app", PASSWORD_HASH.replace("$2a$", "$2b$")]})), "changed");
+    let audit = || admin.data("/nacos/v3/admin/muster/audit");
+    let before = audit();
+    for (caller, target) in [
+        (&admin, "/nacos/v1/auth/users?username=app".to_owned()),
+        (&admin, "/nacos/v3/auth/user?username=app".to_owned()),
+        (&app, format!("/nacos/v1/auth/users/password?oldPassword={PASSWORD}")),
+    ] {
+        caller.send("PUT", &format!("{target}&newPassword={PASSWORD}")).has(200, "pdate");
+        assert_eq!(app.send("GET", CONFIG).status, 404, "{target}");
+    }
+    assert_eq!(audit(), before);
+    admin
+        .send("POST", &format!("/nacos/v1/ns/instance?serviceName=orders&ip=127.3.0.1&port=80{LONG_LIVED}"))
+        .ok();
+    subscriber.grpc.wait_push(DEADLINE, "orders", &["127.3.0.1:80=true"]);
+
+    admin.send("PUT", &format!("/nacos/v3/auth/user?username=app&newPassword={MARKER}-new")).data();
+    assert_eq!(app.send("GET", CONFIG).status, 403);
 }
 
 #[test]

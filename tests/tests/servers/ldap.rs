@@ -225,6 +225,14 @@ fn people_and_groups_are_not_confused_with_others_of_the_same_name() {
         (logins[0]["id"].as_str().map(str::len), &logins[0]["aliases"]),
         (Some(36), &json!(["jsmith"]))
     );
+    for name in ["jsmith", "ldap:jsmith"] {
+        let (code, output) = run_with_password(&node, &["access", "user", "remove", name], "");
+        assert!(code == Some(1) && output.contains("The person's groups: cn="), "{output}");
+    }
+    eventually(DEADLINE, || {
+        let entries = run_cli(&node, &["audit", "--actor", "jsmith"]);
+        ensure(entries.contains("ldap:e10442"), || entries)
+    });
     assert!(run_cli(&node, &["access", "logout", "ldap:jsmith"]).contains("ldap:e10442 ("));
     assert_eq!(read(&jsmith, "dev"), 403);
 }
