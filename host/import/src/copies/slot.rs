@@ -446,7 +446,7 @@ mod tests {
         Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..copy(true) }))
     }
 
-    /// Lets Nacos list the copy with these values for 10 s from `start`, and makes the inspections that are due.
+    /// Lets Nacos list the copy with these values for 10 s from `start`, and makes the due inspections.
     /// Returns the writes with their seconds, until the first repair.
     fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Vec<(u64, Option<Write>)> {
         let listed = listing(Instance { enabled, weight, ..copy(true) });
