@@ -422,6 +422,7 @@ CPU_HEAVY = (
     "cluster::agreement::constant_writes_*",
     "cluster::mutations::check_that_is_wrong_*",
     "cluster::configs::c073_*",
+    "cluster::effects::commands_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
     "conformance::hot_swap::fix_for_a_crashing_check_*",

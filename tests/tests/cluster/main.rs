@@ -15,6 +15,7 @@ mod corruption;
 mod dns_lookup;
 mod drains;
 mod durable;
+mod effects;
 mod ephemeral;
 mod facts;
 mod failover;
