@@ -1,1 +1,0 @@
-import{In as e,en as t,yn as n}from"./index-skX_qn4Q.js";function r({label:r}){let[i,a]=n(`q`);return e(`label`,{class:`filter`,children:[e(t,{}),e(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),e(`kbd`,{children:`/`})]})}export{r as t};
