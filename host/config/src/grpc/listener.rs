@@ -16,7 +16,7 @@ use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader, GrayRu
 use muster_protocols::grpc::{Connection, EncodedMessage, ServerRequest, encode_server_request};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -41,6 +41,8 @@ pub(super) struct ConnectionListener {
     /// One lease per key of `registrations`, modified only under its lock.
     leases: Mutex<Vec<ListenerLease>>,
     pub(super) unconfirmed: Mutex<UnconfirmedChanges>,
+    /// The keys of `registrations` that have changed while the connection could not read them.
+    denied: Mutex<HashSet<ConfigKey>>,
     gauges: Arc<ListenerGauges>,
     _counted: GaugeGuard,
 }
@@ -87,6 +89,7 @@ impl ConnectionListener {
             registrations: Mutex::default(),
             leases: Mutex::default(),
             unconfirmed: Mutex::default(),
+            denied: Mutex::default(),
             gauges: index.gauges.clone(),
             _counted: index.gauges.connections.guard(),
         })
@@ -207,10 +210,27 @@ impl ConnectionListener {
         }
     }
 
+    /// Announces the changes that the connection has missed, once it may read them again.
+    pub(super) fn retry_denied(&self) {
+        if self.denied.lock().is_empty() {
+            return;
+        }
+        let Some(connection) = self.connection.upgrade() else { return };
+        let registrations = self.registrations();
+        let allowed: Vec<_> = self.denied.lock().extract_if(|key| connection.may_read(key)).collect();
+        for key in allowed {
+            let due = registrations.get(&key).into_iter().flatten();
+            for registration in due.filter(|one| !self.withholds(&one.reported_md5)) {
+                self.announce(&connection, &key, registration);
+            }
+        }
+    }
+
     pub(super) fn unregister(&self, index: &ConfigIndex, key: &ConfigKey) {
         let mut registrations = self.registrations();
         registrations.remove(key);
         self.unconfirmed.lock().remove(key);
+        self.denied.lock().remove(key);
         self.leases().truncate(registrations.len());
         drop(registrations);
         index.unlisten(key, self.id);
@@ -248,7 +268,9 @@ impl ConfigListener for ConnectionListener {
             registration
                 .version
                 .record_change(visible_md5(before, registration.reader(&connection)), self.clock.date());
-            if may_read && !self.withholds(&registration.reported_md5) {
+            if !may_read {
+                self.denied.lock().insert(key.clone());
+            } else if !self.withholds(&registration.reported_md5) {
                 self.announce(&connection, key, registration);
             }
         }

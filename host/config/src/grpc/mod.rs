@@ -58,11 +58,14 @@ impl ConfigGrpcService {
         Arc::new(Self { configs, clock, listeners: DashMap::new(), watches })
     }
 
-    /// Repeats notifications that clients may have forgotten, until it is dropped.
+    /// Repeats notifications that clients may have forgotten or were denied, until it is dropped.
     pub async fn remind_listeners(self: Arc<Self>) {
         loop {
             tokio::time::sleep(REMINDER_INTERVAL).await;
-            self.listeners.iter().for_each(|listener| listener.remind());
+            for listener in &self.listeners {
+                listener.remind();
+                listener.retry_denied();
+            }
         }
     }
 
