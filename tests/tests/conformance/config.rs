@@ -128,6 +128,8 @@ fn c017_c028_c029_config_types_and_response_headers() {
         ("xml", "xml", "application/xml;charset=UTF-8"),
         ("html", "html", "text/html;charset=UTF-8"),
         ("yaml", "yaml", "text/plain;charset=UTF-8"),
+        ("yml", "yaml", "text/plain;charset=UTF-8"),
+        ("JSON", "json", "application/json;charset=UTF-8"),
         ("foo", "text", "text/plain;charset=UTF-8"),
     ] {
         let found = publish(&name("typed"), "{}", &format!("&type={kind}"));
