@@ -54,7 +54,7 @@ fn taking_access_away_fails_while_it_remains_and_records_no_change() {
         (1, "role revoke role-of-dana Production:*:* rw", "through prod:*:* rw"),
         (1, "role revoke ROLE_ADMIN prod:*:* rw", "access user demote"),
         (1, "role unassign team oidc-group:dev", "still has role team as oidc-group:/dev"),
-        (1, "role unassign team oidc:kim", "These have role team: oidc-group:/dev."),
+        (1, "role unassign team oidc:kim", "Groups with role team: oidc-group:/dev."),
         (1, "user remove oidc:kim", "`muster access logout oidc:kim`"),
         (1, "user remove oidc-group:DEV", "as oidc-group:/dev"),
         (1, "user demote oidc:kim", "oidc-group:/ops"),

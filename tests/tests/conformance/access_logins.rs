@@ -422,6 +422,46 @@ fn setting_the_same_password_ends_no_login_on_any_route() {
 }
 
 #[test]
+fn change_that_a_listener_could_not_read_is_announced_after_a_grant() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let app = admin.create_user("app", &[]);
+    admin.grant("readers", "app", &[("public:*:*", "r")]);
+    let grpc = Grpc::connect(node.grpc()).set_up(SETUP);
+    let listen = json!({"listen": true, "configListenContexts": [{"dataId": "a", "group": "G", "md5": ""}]});
+    grpc.call_with_token(&app.token, "ConfigBatchListenRequest", &listen.to_string())
+        .ok("ConfigChangeBatchListenResponse");
+    admin.send("DELETE", "/nacos/v3/auth/role?role=readers&username=app").data();
+    admin.send("POST", &format!("{CONFIG}&content=x")).is(200, "true");
+    assert!(grpc.received_of("ConfigChangeNotifyRequest").is_empty());
+    admin.send("POST", "/nacos/v3/auth/role?role=readers&username=app").data();
+    grpc.wait_for(DEADLINE, |message| message.kind == "ConfigChangeNotifyRequest");
+}
+
+#[test]
+fn removing_a_user_names_the_keys_that_it_has_created() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let lee = admin.create_user("lee", &[]);
+    let muster = |session: &UserSession<'_>, line: &str| {
+        let mut command = Command::new(binary());
+        command.args(line.split(' ')).env("MUSTER_SERVER", format!("http://127.0.0.1:{}/nacos", node.port()));
+        let output = command.env("MUSTER_TOKEN", &session.token).output().unwrap();
+        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{line}: {errors}");
+        errors
+    };
+    muster(&admin, "access user promote lee");
+    muster(&lee, "access key add lees --allow prod:*:*=rw");
+    for line in ["access user demote lee", "access user remove lee"] {
+        assert!(
+            muster(&admin, line).contains("lee has created the API key lees, which stays valid"),
+            "{line}"
+        );
+    }
+}
+
+#[test]
 fn the_server_status_needs_no_permission_but_the_numbers_do() {
     let node = start_with_auth(Config::new());
     let admin = UserSession::admin(&node);

@@ -235,6 +235,8 @@ fn people_and_groups_are_not_confused_with_others_of_the_same_name() {
     });
     assert!(run_cli(&node, &["access", "logout", "ldap:jsmith"]).contains("ldap:e10442 ("));
     assert_eq!(read(&jsmith, "dev"), 403);
+    let (code, output) = run_with_password(&node, &["access", "user", "remove", "jsmith"], "");
+    assert!(code == Some(1) && output.contains("The person's groups: cn="), "without a login: {output}");
 }
 
 #[test]

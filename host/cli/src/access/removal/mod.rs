@@ -122,7 +122,18 @@ async fn ensure_gone(
     if is_group {
         return Ok(());
     }
-    let Some(account) = names::person(server, name).await else { return Ok(()) };
+    let Some(account) = names::person(server, name).await else {
+        // OIDC cannot be asked for a person, and the directory may not have answered.
+        let groups = list(rows.iter().filter(|row| Provider::of_group(row).is_some()));
+        if !groups.is_empty() {
+            warn(format!(
+                "no provider has confirmed a person {name}, but OIDC cannot be asked, and LDAP may be \
+                 down. If there is one, these groups may still give {what}: {groups}. Change the person's \
+                 groups there, and then use `muster access logout`"
+            ));
+        }
+        return Ok(());
+    };
     let provider = Provider::of_account(&account).map(|(provider, _)| provider);
     let is_lent = |row: &&String| match Provider::of_group(row) {
         Some((own, _)) => Some(own) == provider,
@@ -132,7 +143,7 @@ async fn ensure_gone(
         }
     };
     let holders = list(rows.iter().filter(is_lent));
-    let holders = if holders.is_empty() { holders } else { format!(" These have {what}: {holders}.") };
+    let holders = if holders.is_empty() { holders } else { format!(" Groups with {what}: {holders}.") };
     let groups = names::groups_of(server, &account).await;
     let groups = groups.map(|groups| format!(" The person's groups: {groups}.")).unwrap_or_default();
     Err(remains(&format!(
@@ -150,6 +161,21 @@ async fn ensure_no_key(server: &NodeClient, name: &str) -> Result<(), Failure> {
         )));
     }
     Ok(())
+}
+
+/// Warns of the API keys that the user `name` has created. They have permissions of their own.
+async fn warn_of_keys(server: &NodeClient, name: &str) {
+    let keys = match server.call(&ListKeys {}).await {
+        Ok(keys) => keys.data,
+        Err(reason) => return warn(format!("cannot check for API keys that {name} has created: {reason}")),
+    };
+    for key in keys.iter().filter(|key| key.created_by.as_deref() == Some(name)) {
+        warn(format!(
+            "{name} has created the API key {}, which stays valid: replace it, and use `muster access key \
+             remove`",
+            key.name
+        ));
+    }
 }
 
 /// Returns a name as the node reads it. A blank user would stand for all users of a role.
@@ -170,6 +196,7 @@ pub(super) async fn remove_user(server: &NodeClient, name: &str) -> Result<(), F
     } else {
         warn(format!("there is no user {name}, so nothing was changed; see `muster access user list`"));
     }
+    warn_of_keys(server, name).await;
     Ok(())
 }
 
@@ -185,9 +212,10 @@ pub(super) async fn demote(server: &NodeClient, name: &str) -> Result<(), Failur
         print_line(&format!("Made {name} an ordinary user."));
     } else {
         warn(format!(
-            "{name} is not an administrator, so nothing was changed; see `muster access user list`"
+            "no user or group {name} is an administrator, so nothing was changed; see `muster access user list`"
         ));
     }
+    warn_of_keys(server, name).await;
     Ok(())
 }
 
@@ -202,10 +230,12 @@ pub(super) async fn unassign(server: &NodeClient, role: &str, name: &str) -> Res
     ensure_gone(server, name, before.users.contains(name), &holders, &format!("role {role}")).await?;
     if users.contains(name) {
         print_line(&format!("Removed role {role} from {name}."));
-        after.warn_of_other_ways(server, &[name.to_owned()].into(), &permissions).await;
     } else {
-        warn(format!("{name} has no role {role}, so nothing was changed; see `muster access user list`"));
+        warn(format!(
+            "role {role} is not assigned to the name {name}, so nothing was changed; see `muster access user list`"
+        ));
     }
+    after.warn_of_other_ways(server, &[name.to_owned()].into(), &permissions).await;
     Ok(())
 }
 
@@ -243,18 +273,18 @@ pub(super) async fn revoke(server: &NodeClient, grant: RolePermission) -> Result
     if !kept.is_empty() {
         let done = if was_granted { "no longer has the grant" } else { "has no grant" };
         return Err(remains(&format!(
-            "role {role} {done} {named}, but keeps some or all of that access through {kept}. Revoke that as \
-             it is written, and then grant what is to stay"
+            "role {role} {done} {named}, but keeps some or all of that access through {kept}. Grant what is \
+             to stay, and then revoke that as it is written"
         )));
     }
     if was_granted {
         print_line(&format!("Revoked {named} from role {role}."));
-        after.warn_of_other_ways(server, &users, &meant).await;
     } else {
         warn(format!(
             "role {role} has no grant {named}, so nothing was changed; see `muster access role list`"
         ));
     }
+    after.warn_of_other_ways(server, &users, &meant).await;
     Ok(())
 }
 

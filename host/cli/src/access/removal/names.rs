@@ -37,8 +37,13 @@ pub(super) async fn person(server: &NodeClient, name: &str) -> Option<String> {
     if Provider::of_account(name).is_some() {
         return Some(name.to_owned());
     }
-    let logins = server.call(&ListLogins { username: Some(name.into()) }).await.ok()?.data;
-    logins.into_iter().next().map(|login| login.account)
+    let logins = server.call(&ListLogins { username: Some(name.into()) }).await.ok();
+    if let Some(login) = logins.and_then(|logins| logins.data.into_iter().next()) {
+        return Some(login.account);
+    }
+    // Someone who has left usually has no login, and may still be in the directory.
+    let account = format!("ldap:{name}");
+    groups_of(server, &account).await.map(|_| account)
 }
 
 /// Asks the directory for a person's groups, which only an administrator may do. OIDC has no such query.
