@@ -105,6 +105,13 @@ impl Story {
         self
     }
 
+    fn adopt(&mut self, shared: SharedLapses) -> &mut Self {
+        for service in self.history.adopt_lapses(shared) {
+            self.tracker.review(self.now, &service, &mut self.history);
+        }
+        self
+    }
+
     /// Does what `service retire --keep` does.
     fn keep(&mut self) -> &mut Self {
         let pairs = [(KEY_MAY_BE_EMPTY, "true"), (KEY_RETIRED_AT, &*self.now.0.to_string())];
@@ -248,4 +255,42 @@ fn orderly_stop_ends_the_incident_about_an_earlier_loss() {
     let mut story = Story::new(&[working(1), working(2)]);
     assert_eq!(story.wait(60).change(&[working(2)], Some(Cause::Connection)).history.losses().count(), 1);
     assert_eq!(story.wait(60).set(&[]).history.losses().count(), 0);
+}
+
+#[test]
+fn restarted_member_agrees_that_a_service_has_failed() {
+    // The deregistration comes before or after the restarted member has taken the lapse of its peer.
+    for adopts_first in [true, false] {
+        let mut peer = Story::new(&[working(1)]);
+        peer.set(&[failing(1)]).wait(20);
+        let mut restarted = Story { now: peer.now, ..Story::default() };
+        restarted.set(&[failing(1)]);
+        let shared = peer.history.share_lapses();
+        if adopts_first {
+            restarted.adopt(shared).wait(3).set(&[]);
+        } else {
+            restarted.wait(3).set(&[]).adopt(shared);
+        }
+        assert_eq!(restarted.states(), [Down, Down], "{adopts_first}");
+    }
+}
+
+#[test]
+fn failure_wins_where_members_have_judged_the_same_end_differently() {
+    let [mut early, mut late] = [(); 2].map(|()| Story::new(&[working(1)]));
+    early.set(&[failing(1)]).wait(9).set(&[]);
+    late.set(&[failing(1)]).wait(10).set(&[]);
+    for order in [[&early, &late], [&late, &early]] {
+        let mut restarted = Story { now: late.now, ..Story::default() };
+        order.into_iter().for_each(|peer| _ = restarted.adopt(peer.history.share_lapses()));
+        assert_eq!(restarted.states(), [Down, Down]);
+    }
+}
+
+#[test]
+fn loop_of_short_lives_has_failed_after_its_grace() {
+    let mut story = Story::new(&[working(1)]);
+    story.set(&[]);
+    let between = [(); 8].map(|()| story.wait(14).set(&[unready(2)]).wait(6).set(&[]).states()[1]);
+    assert_eq!(between, [Idle, Idle, Idle, Idle, Idle, Idle, Down, Down]);
 }

@@ -7,7 +7,7 @@ use super::lapses::Sighting;
 use super::losses::MIN_REPLACED_AGE;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
-use super::track::{Counts, HealthState, Track};
+use super::track::{Counts, HealthState};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::instance_health::Health;
@@ -105,7 +105,7 @@ impl ServiceTracker {
             counts: tally.health,
             had_instances: false,
             has_lost: false,
-            down_for: Millis(0),
+            silence: Millis(0),
             retirement: snapshot.and_then(|snapshot| snapshot.retirement()),
             is_newly_retired: false,
             is_ephemeral: snapshot.map(|snapshot| snapshot.ephemeral),
@@ -158,8 +158,6 @@ impl ServiceTracker {
             history.arrive(now, service, new, now.since(founded_at) < MIN_REPLACED_AGE);
         }
         let is_emptying = health.is_empty() && !before.health.is_empty();
-        let down_for =
-            if is_emptying { down_for(now, history.service(service), old_list) } else { Millis(0) };
         let mut pass = Pass::new(now, service, counts, before, history);
         for difference in &differences {
             match *difference {
@@ -174,7 +172,7 @@ impl ServiceTracker {
             counts: health,
             had_instances: !before.health.is_empty(),
             has_lost: pass.lost.is_some(),
-            down_for,
+            silence: if is_emptying { silence(old_list) } else { Millis(0) },
             retirement,
             is_newly_retired: retirement != old.and_then(ServiceSnapshot::retirement),
             is_ephemeral: new.or(old).map(|snapshot| snapshot.ephemeral),
@@ -198,16 +196,12 @@ impl ServiceTracker {
     }
 }
 
-/// Returns for how long a service with this `track` has been down before its last `instances` left.
-fn down_for(now: Millis, track: Track, instances: &InstanceList) -> Millis {
-    let Some(since) = track.since().filter(|_| track.state() == HealthState::Unhealthy) else {
-        return Millis(0);
-    };
-    // A client that sends heartbeats is listed for a while after its process has ended, and a check fails too.
+/// Returns for how long `instances` may have stayed listed after their last heartbeat. Their check fails
+/// meanwhile, which says nothing about how they had been working.
+fn silence(instances: &InstanceList) -> Millis {
     let is_silent =
         |one: &&Arc<Instance>| one.is_in_service() && one.ephemeral && one.health() == Health::ReportedDown;
-    let silence = instances.iter().filter(is_silent).map(|one| one.delete_timeout()).max();
-    now.since(since).since(silence.unwrap_or_default())
+    instances.iter().filter(is_silent).map(|one| one.delete_timeout()).max().unwrap_or_default()
 }
 
 /// Returns why the starting instances of a service do not work.

@@ -38,6 +38,8 @@ pub struct Lapse {
     pub grace_end: Millis,
     /// `None` until the service has been empty. It outlasts the arrival of instances that do not work.
     pub outcome: Option<LapseOutcome>,
+    /// Since when its present instances have made it down, even without subscribers.
+    pub down_since: Option<Millis>,
     /// Since when the service has been empty.
     pub emptied_at: Option<Millis>,
     /// The deadline in the service's last committed row, which outlasts the deletion of the service.
@@ -68,13 +70,24 @@ impl Lapse {
         }
     }
 
+    /// Returns what follows from two members' records of a lapse: the earlier one, and any failure.
+    pub(crate) fn merged(self, other: Self) -> Self {
+        let (earlier, later) = if other.since < self.since { (other, self) } else { (self, other) };
+        let outcome = match (earlier.outcome, later.outcome) {
+            (Some(LapseOutcome::Stopped), failed @ Some(LapseOutcome::Failed(_))) => failed,
+            (outcome, _) => outcome,
+        };
+        Self { outcome, report: self.report.max(other.report), ..earlier }
+    }
+
     /// Moves its times by `offset` milliseconds.
     pub(crate) fn shift(&mut self, offset: i64) {
         let failed_at = match &mut self.outcome {
             Some(LapseOutcome::Failed(at)) => Some(at),
             _ => None,
         };
-        let optional = failed_at.into_iter().chain(&mut self.emptied_at).chain(&mut self.retired_by);
+        let optional = [&mut self.down_since, &mut self.emptied_at, &mut self.retired_by];
+        let optional = optional.into_iter().flatten().chain(failed_at);
         for time in [&mut self.since, &mut self.grace_end].into_iter().chain(optional) {
             *time = time.shifted(offset);
         }
@@ -92,6 +105,8 @@ struct SharedLapse {
     is_excused: bool,
     is_reported: bool,
     #[serde(default)]
+    down_since: Option<Millis>,
+    #[serde(default)]
     was_stopped: bool,
     #[serde(default)]
     has_arrival: bool,
@@ -108,6 +123,7 @@ impl From<Lapse> for SharedLapse {
                 Some(LapseOutcome::Failed(at)) => Some(at),
                 _ => None,
             },
+            down_since: lapse.down_since,
             emptied_at: lapse.emptied_at,
             is_ephemeral: lapse.is_ephemeral,
             is_excused: lapse.outcome == Some(LapseOutcome::Retired),
@@ -130,6 +146,7 @@ impl From<SharedLapse> for Lapse {
                 Some(at) => Some(LapseOutcome::Failed(at)),
                 None => was_stopped.then_some(LapseOutcome::Stopped),
             },
+            down_since: shared.down_since,
             emptied_at: shared.emptied_at,
             retired_by: None,
             has_arrival: shared.has_arrival,

@@ -30,8 +30,8 @@ pub(super) struct Sighting {
     pub had_instances: bool,
     /// Whether an instance has left since then without deregistering.
     pub has_lost: bool,
-    /// For how long it had been down by then, even without subscribers, and other than by missed heartbeats.
-    pub down_for: Millis,
+    /// For how long the last instances may have stayed listed after the end of their processes.
+    pub silence: Millis,
     pub retirement: Option<Retirement>,
     /// Whether `retirement` was declared since the previous observation.
     pub is_newly_retired: bool,
@@ -48,7 +48,12 @@ impl Sighting {
         let deadline = deadline.or(lapse.and_then(|lapse| lapse.retired_by));
         let is_permanent = self.retirement.is_some() && deadline.is_none();
         let earlier = lapse.and_then(|lapse| lapse.outcome);
-        let has_failed = matches!(earlier, Some(LapseOutcome::Failed(_))) || self.down_for >= FAILED_AFTER;
+        let has_failed = lapse.is_some_and(|lapse| {
+            let down_for = lapse.down_since.map(|since| emptied_at.since(since).since(self.silence));
+            // An arrival that is overdue has never worked, so it is not merely shutting down.
+            let is_overdue = down_for.is_some() && lapse.has_arrival && emptied_at >= lapse.grace_end;
+            matches!(earlier, Some(LapseOutcome::Failed(_))) || down_for >= Some(FAILED_AFTER) || is_overdue
+        });
         match earlier {
             _ if deadline.is_some_and(|deadline| emptied_at <= deadline) => LapseOutcome::Retired,
             _ if self.is_newly_retired && is_permanent => LapseOutcome::Retired,
@@ -122,6 +127,7 @@ impl Lapses {
                 since,
                 grace_end: since,
                 outcome: None,
+                down_since: None,
                 emptied_at: None,
                 retired_by: None,
                 has_arrival: !had_instances,
@@ -145,18 +151,19 @@ impl Lapses {
                 }
             }
         }
+        let is_down = ServiceState::of(now, counts, Some(&*lapse), false, true) == ServiceState::Down;
+        lapse.down_since = (is_down && outcome.is_none()).then(|| lapse.down_since.unwrap_or(now));
         outcome
     }
 
-    /// Takes another member's lapses, unless this member knows of an earlier start. Returns their services.
+    /// Merges another member's lapses with those of this one. Returns their services.
     pub(super) fn adopt(&mut self, shared: SharedLapses) -> Vec<ServiceKey> {
         shared.deleted.iter().for_each(|(namespace, at)| self.delete_namespace(*at, namespace));
         let mut services = Vec::new();
         for (service, theirs) in shared.open {
             if !self.is_deleted(&service) {
                 let own = self.open.entry(service.clone()).or_insert(theirs);
-                let report = own.report.max(theirs.report);
-                *own = Lapse { report, ..if theirs.since < own.since { theirs } else { *own } };
+                *own = own.merged(theirs);
                 services.push(service);
             }
         }

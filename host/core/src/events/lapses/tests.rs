@@ -14,7 +14,7 @@ fn emptied(has_lost: bool) -> Sighting {
         counts: HealthCounts::default(),
         had_instances: true,
         has_lost,
-        down_for: Millis(0),
+        silence: Millis(0),
         retirement: None,
         is_newly_retired: false,
         is_ephemeral: Some(true),
