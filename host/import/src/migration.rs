@@ -381,6 +381,21 @@ pub async fn ensure_link_copies(
     )))
 }
 
+/// Waits until Nacos lists a new instance, if a migration links its service. Returns why it may not.
+///
+/// # Errors
+/// Fails if the state of the link cannot be read, other than for a lack of permission.
+pub async fn missing_copy(
+    server: &NodeClient,
+    service: &ServiceKey,
+    address: &str,
+) -> Result<Option<String>, Failure> {
+    match wait_for_copy(server, service, address, Instant::now()).await {
+        Err(Failure::Request(request)) if request.error.is_denied() => Ok(None),
+        result => result,
+    }
+}
+
 /// Returns the number of gRPC connections to Nacos, if the link has reported it.
 fn connections(migration: &Migration) -> Option<usize> {
     migration.findings.as_ref()?.connections

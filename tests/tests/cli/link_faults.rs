@@ -245,6 +245,23 @@ fn a_copy_gets_musters_values_or_the_command_fails() {
 }
 
 #[test]
+fn instance_is_not_ready_while_the_link_cannot_copy_it() {
+    let nacos = start_node();
+    let node = start_node();
+    let servers = [server_of(&nacos)];
+    let target = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = target.local_addr().expect("it is bound").port();
+    exits(&node, 0, "check bind TCP --service web --readiness --timeout 1s --force");
+    let _provider = provider(&node, "web", port);
+    let link = link(&node, &servers, "caught up");
+    exits(&node, 0, &format!("instance wait web 127.0.0.1:{port}"));
+    wait_for_ports(&nacos, "web", &[port]);
+    drop(link);
+    let wait = format!("instance wait web 127.0.0.1:{port} --timeout 25s");
+    prints(&node, 1, &wait, "the link has not copied it to Nacos");
+}
+
+#[test]
 fn the_end_waits_for_the_connections_of_every_server_and_warns_if_they_are_unknown() {
     const CONNECTIONS: &str = "/v3/admin/core/loader/current";
     let nacos = start_node();

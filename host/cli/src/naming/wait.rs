@@ -11,13 +11,18 @@ use muster_base::escape;
 use muster_command::service_client::ServiceClient;
 use muster_core::check_state::CheckState;
 use muster_core::plugin::Outcome;
+use muster_import::migration::missing_copy;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request. Behind a load balancer, the next one may reach a member that works.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which a link that has not reported is named as the obstacle.
+const COPY_PATIENCE: Duration = Duration::from_secs(15);
 const NO_RESPONSE: &str = "the node does not respond in time, or has no quorum";
+const NO_COPY: &str =
+    "it passes its check, but the link has not copied it to Nacos; see `muster migration status`";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct WaitArgs {
@@ -110,9 +115,20 @@ async fn poll(
     }
     // A process that restarts without deregistering keeps the pass of its predecessor.
     let waited = started_at.elapsed();
-    let progress = explain(target, client, true)
+    let mut progress = explain(target, client, true)
         .await
         .map_or_else(Progress::Unknown, |explanation| judge_verdict(&explanation, waited));
+    if progress == Progress::Ready
+        && let Some(instance) = instances.first().filter(|_| state.ephemeral)
+    {
+        // A deployment goes on to stop the providers in Nacos, whose consumers then need the copy.
+        let address = instance.address();
+        progress = match timeout(COPY_PATIENCE, missing_copy(client.server, &client.key, &address)).await {
+            Ok(Ok(None)) => Progress::Ready,
+            Ok(Ok(Some(_))) | Err(_) => Progress::Waiting(NO_COPY),
+            Ok(Err(failure)) => Progress::Unknown(failure.to_string()),
+        };
+    }
     if progress == Progress::Ready && instances.iter().any(|instance| instance.values.weight <= 0.0) {
         warn("the instance has the weight 0, so consumers do not call it");
     }
