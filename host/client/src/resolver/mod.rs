@@ -27,7 +27,8 @@ const MAX_CONCURRENT_UNRESPONSIVE: usize = MAX_CONCURRENT / 2;
 const MAX_TRACKED_NAMES: usize = 16_384;
 
 /// Time after which musl counts as slow. The hosts file and a working name server answer sooner.
-const HEAD_START: Duration = Duration::from_millis(500);
+/// The search must still fit into the shortest default timeout of a check, which is 500 ms.
+const HEAD_START: Duration = Duration::from_millis(150);
 
 /// Error resolving a name.
 #[derive(Clone, Debug, thiserror::Error)]
