@@ -161,7 +161,8 @@ const SYNTAX_HEADER: HeaderName = HeaderName::from_static("muster-syntax");
 const VALIDATION_HEADER: HeaderName = HeaderName::from_static("muster-validation");
 
 /// Returns the given type, or infers it from the data id's extension. An unknown type means text (C017),
-/// unless it is a known extension such as `yml` or `YAML`: as text, the content would escape its syntax check.
+/// unless it is a known extension such as `yml` or `YAML`: as text, the content would escape its syntax
+/// check.
 pub(crate) fn kind(name: Option<&str>, key: &ConfigKey) -> Option<ConfigType> {
     match name {
         Some(name) => Some(ConfigType::from_extension(&format!(".{name}")).unwrap_or_default()),

@@ -212,7 +212,8 @@ pub(super) async fn demote(server: &NodeClient, name: &str) -> Result<(), Failur
         print_line(&format!("Made {name} an ordinary user."));
     } else {
         warn(format!(
-            "no user or group {name} is an administrator, so nothing was changed; see `muster access user list`"
+            "no user or group {name} is an administrator, so nothing was changed; see `muster access user \
+             list`"
         ));
     }
     warn_of_keys(server, name).await;
@@ -232,7 +233,8 @@ pub(super) async fn unassign(server: &NodeClient, role: &str, name: &str) -> Res
         print_line(&format!("Removed role {role} from {name}."));
     } else {
         warn(format!(
-            "role {role} is not assigned to the name {name}, so nothing was changed; see `muster access user list`"
+            "role {role} is not assigned to the name {name}, so nothing was changed; see `muster access \
+             user list`"
         ));
     }
     after.warn_of_other_ways(server, &[name.to_owned()].into(), &permissions).await;

@@ -89,7 +89,8 @@ enum Timer {
     Commit(TargetId),
     /// The time by which a missed verdict is reported.
     Gap(TargetId),
-    /// A quarter of the timeout of a deciding probe, with the [tag](probe::ProbeTarget::run_tag) of that probe.
+    /// A quarter of the timeout of a deciding probe, with the [tag](probe::ProbeTarget::run_tag) of that
+    /// probe.
     Suspicion(TargetId, u16),
 }
 
