@@ -87,6 +87,8 @@ async fn appended_record_is_not_returned_for_another_key() {
 async fn syntax_error_is_reported_or_rejected() {
     let (_dir, configs) = test_service().await;
     let json = || Publication {
+        // Without an extension, the type selects the syntax.
+        key: ConfigKey::new("", "G", "app"),
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
         ..publication("{\n  a}")
     };
