@@ -211,6 +211,9 @@ types! {
         pub shown: usize,
         pub steps: Vec<ListStep>,
         pub instances: Vec<ExplainedInstance>,
+        /// If the query falls back, the sites whose copies all other fields are about.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub sites: Vec<String>,
     }
 
     pub struct ExplainedSubscriber {
@@ -313,6 +316,7 @@ codes! {
         Unhealthy,
         Protection,
         Failing,
+        Sites,
         Filter,
         #[serde(other)]
         #[schemars(skip)]

@@ -30,6 +30,7 @@ pub mod reasons;
 mod reference;
 mod route;
 pub mod signature;
+pub mod sites;
 pub mod views;
 
 pub use route::{Input, Method, Output, Route};
@@ -42,6 +43,7 @@ const FAMILIES: &[(&str, &[openapi::Describe])] = &[
     ("Namespaces", namespaces::ROUTES),
     ("Services", naming::ROUTES),
     ("Cluster-wide views", views::ROUTES),
+    ("Sites", sites::ROUTES),
     ("Explanations", explain::ROUTES),
     ("Configurations", configs::ROUTES),
     ("Events", events::ROUTES),

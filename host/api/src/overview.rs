@@ -301,6 +301,8 @@ problem_codes! {
     PluginQuarantined: Plugin,
     PluginFailing: Plugin,
     LookupFailing: Member,
+    SiteSilent: Member,
+    SiteEmpty: Member,
     ProviderUnavailable: Member,
     GroupAmbiguous: Member,
     MemberLagging: Member,

@@ -92,6 +92,9 @@ types! {
         /// At most one of each kind.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub concerns: Vec<Concern>,
+        /// The other sites whose instances its callers get, instead of its own.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub fallback_sites: Vec<String>,
         /// The ids of its incidents. Absent from the details of a service.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub incidents: Vec<String>,
@@ -157,7 +160,7 @@ types! {
         pub check: crate::naming::CheckProgress,
         #[schemars(with = "BTreeMap<String, String>")]
         pub metadata: Metadata,
-        /// Null if it is healthy, or the responsible member did not respond.
+        /// Null if it is not known to fail, or the responsible member did not respond.
         pub cause: Option<InstanceCause>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub origin: Option<InstanceOrigin>,

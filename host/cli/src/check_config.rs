@@ -64,6 +64,7 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     findings.record(muster_server::node::rate_limits(settings));
     if let Some(secrets) = &secrets {
         findings.record(member_key(settings, secrets));
+        findings.record(muster_sites::validate(&settings.sites, secrets));
         findings.record(muster_server::node::keyring(settings, secrets));
         findings.record(muster_server::node::bootstrap_password(settings, secrets));
         findings.record(muster_server::node::identity_providers(settings, secrets));

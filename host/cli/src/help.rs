@@ -19,7 +19,7 @@ const GROUPS: &[Group] = &[
             ("init", OWN),
             ("check-config", OWN),
             ("reload", OWN),
-            ("lookup", OWN),
+            ("lookup, site", "Manage the member lookup, or the sites to which callers fall back"),
             ("backup, restore", "Back up all durable data, or restore it into a new node"),
             ("raft", OWN),
         ],

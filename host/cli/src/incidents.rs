@@ -15,6 +15,7 @@ use muster_core::incidents::{
 use muster_core::instance::Cause;
 use muster_core::naming::ServiceState;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// Maximum number of names in one line.
 const MAX_NAMES: usize = 3;
@@ -157,6 +158,12 @@ fn describe(incident: &Incident) -> String {
         rows.push(("hosts", names(common.hosts.iter().cloned(), common.host_count)));
     }
     rows.push(("consumers", consumers(incident)));
+    let moved = incident.services.iter().filter(|service| !service.fallback_sites.is_empty());
+    let sites: BTreeSet<_> = moved.clone().flat_map(|service| &service.fallback_sites).cloned().collect();
+    if !sites.is_empty() {
+        let services = names(moved.clone().map(service_name), moved.count());
+        rows.push(("calls", format!("those of {services} go to {}", Vec::from_iter(sites).join(", "))));
+    }
     let mut changes: Vec<_> = before.changes.iter().take(MAX_CHANGES).map(change).collect();
     let unlisted = before.count.saturating_sub(changes.len());
     changes.extend((unlisted > 0).then(|| format!("and {unlisted} more")));

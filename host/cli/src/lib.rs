@@ -26,6 +26,7 @@ mod reload;
 mod restore;
 mod scope;
 mod serve;
+mod site;
 mod status;
 mod suggestions;
 mod systemd;
@@ -82,7 +83,7 @@ enum Command {
     /// output and keeps that line in DATA-DIR/muster.ready while it stays ready. Logs go to standard error.
     /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
     /// second signal, more than a second later, exits immediately. SIGHUP reloads health checks, hooks,
-    /// filters, secrets, grants, TLS and the log level; an invalid file changes nothing.
+    /// filters, sites, secrets, grants, TLS and the log level; an invalid file changes nothing.
     /// Files of secrets are also reloaded when they change.
     ///
     /// Without a settings file, the node listens on 127.0.0.1:8848 and keeps its data in
@@ -169,6 +170,11 @@ enum Command {
     Namespace {
         #[command(subcommand)]
         command: namespace::Command,
+    },
+    /// Show or test the other sites to which callers fall back
+    Site {
+        #[command(subcommand)]
+        command: site::Command,
     },
     /// Log in to a node and store the token for later commands
     ///
@@ -302,6 +308,7 @@ pub fn run(release_memory: fn()) -> ExitCode {
         Command::Apply(apply) => naming::apply::run(&apply),
         Command::Config { command } => config::run(command),
         Command::Namespace { command } => namespace::run(&command),
+        Command::Site { command } => site::run(&command),
         Command::Login(login) => access::log_in(&login),
         Command::Logout(logout) => access::log_out(&logout),
         Command::Access { command } => access::run(command),

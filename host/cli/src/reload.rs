@@ -115,8 +115,7 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
         // After an upgrade of the package, the previous release runs until it is restarted.
         warn(
             "sent SIGHUP, but the node's result is only in its log: it runs an older release, or the \
-             settings \
-             do not lead to its data directory. Validating the settings instead",
+             settings do not lead to its data directory. Validating the settings instead",
         );
         return check_config::run(config.as_deref(), OutputArgs::default());
     };

@@ -12,7 +12,7 @@ use muster_core::persist::RowChange;
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
 use muster_rollout::PluginRestore;
-use muster_server::node::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE};
+use muster_server::node::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE, SITES_DIRECTORY};
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
 use std::fs::{self, File};
@@ -206,7 +206,7 @@ impl RestoreDirectory<'_> {
         if let Some(name) = self.find_unexpected_entry().map_err(failed)? {
             let text = format!(
                 "{} contains {name}: a backup can only be restored into an empty directory, in which only \
-                 {LAST_KNOWN_FILE} may remain",
+                 {LAST_KNOWN_FILE} and {SITES_DIRECTORY}/ may remain",
                 self.data_dir.display()
             );
             return Err(Failure::usage(text));
@@ -224,9 +224,10 @@ impl RestoreDirectory<'_> {
     fn find_unexpected_entry(&self) -> io::Result<Option<String>> {
         for entry in fs::read_dir(self.data_dir)? {
             let name = entry?.file_name();
-            let is_allowed =
-                [LOCK_FILE, LAST_KNOWN_FILE, "lost+found"].iter().any(|allowed| name == *allowed)
-                    || (name == DATA_FILE && !self.has_data());
+            let is_allowed = [LOCK_FILE, LAST_KNOWN_FILE, SITES_DIRECTORY, "lost+found"]
+                .iter()
+                .any(|allowed| name == *allowed)
+                || (name == DATA_FILE && !self.has_data());
             if !is_allowed {
                 return Ok(Some(name.display().to_string()));
             }

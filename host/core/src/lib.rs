@@ -41,6 +41,7 @@ pub mod roles;
 pub mod rollout;
 pub mod scope;
 pub mod service;
+pub mod sites;
 pub mod switches;
 pub mod targets;
 pub mod text;

@@ -168,7 +168,9 @@ impl DnsResponder {
 
     /// Returns the instances that an SDK would choose from.
     fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
-        let decision = snapshot.decide(&self.lists.query("", false));
+        let query = self.lists.query("", false);
+        let snapshot = snapshot.list_for(&query);
+        let decision = snapshot.decide(&query);
         // Nacos also applies the default threshold of 0 once no instance is healthy.
         let has_threshold = snapshot.protect_threshold().is_some_and(|threshold| threshold > 0.0);
         let is_chosen =

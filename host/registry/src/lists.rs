@@ -67,10 +67,10 @@ impl ListBuilder {
         self.status.data_current.failure().map_or(Ok(()), |reason| Err(NotCurrent(reason)))
     }
 
-    /// Returns a service whose instances are all known, or `None` if it is known not to exist.
+    /// Returns a service whose instances are all known, or `None` if it is known not to exist at this site.
     pub(crate) fn current(&self, key: &ServiceKey) -> Result<Option<Arc<PublishedService>>, NotCurrent> {
         self.ensure_current(key)?;
-        Ok(self.published.get(key))
+        Ok(self.published.get_own(key))
     }
 
     /// Returns when the protection threshold applies.

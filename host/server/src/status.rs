@@ -8,6 +8,7 @@ use muster_api::members::{
     AdmissionStatus, DiskUsage, MemberCondition, RaftCorruption, RaftMember, RaftProgress, RegistryCounts,
     ServerCertificate, StatusReport,
 };
+use muster_api::sites::SiteStatus;
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, StatusCondition};
 use muster_cluster::RequestKind;
@@ -44,6 +45,7 @@ pub(crate) struct StatusSources {
     pub(crate) grpc: Arc<muster_protocols::grpc::GrpcServer>,
     pub(crate) configs: muster_config::ConfigService,
     pub(crate) data_file: PathBuf,
+    pub(crate) sites: muster_sites::Sites,
     pub(crate) naming: NamingHandle,
     pub(crate) limits: ParamLimits,
     pub(crate) plugins: PluginHost,
@@ -191,6 +193,7 @@ impl StatusCollector {
             plugin_failures: self.plugin_failures(counters),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
+            sites: self.sites(),
             own_plugins: Some(rollouts.active_digests()),
             plugin_obstacles: views
                 .iter()
@@ -201,6 +204,10 @@ impl StatusCollector {
             uncopied_plugins: plugins_that(|presence| presence.needs_copy),
             skipped_plugin_files: Some(versions.skipped_files(None)),
         }
+    }
+
+    pub(crate) fn sites(&self) -> Vec<SiteStatus> {
+        self.0.sources.sites.status()
     }
 
     pub(crate) fn is_hook_failing(&self, name: &str) -> bool {

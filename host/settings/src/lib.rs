@@ -30,6 +30,7 @@ mod renamed;
 mod scope;
 mod secrets;
 mod shared;
+mod sites;
 mod tree;
 pub mod trust;
 mod validators;
@@ -53,6 +54,7 @@ pub use plugins::{
 };
 pub use providers::{LdapSettings, OidcSettings};
 pub use reload::{CurrentSettings, SettingsChanges, WrittenValues};
+pub use sites::SiteSettings;
 pub use tree::{InvalidSetting, SettingLocation};
 pub use values::ByteSize;
 
@@ -110,6 +112,8 @@ pub struct Settings {
     pub subscribers: Vec<SubscriberSettings>,
     /// `[[hook]]`
     pub hooks: Vec<HookSettings>,
+    /// `[[site]]`
+    pub sites: Vec<SiteSettings>,
     /// `[[validator]]`.
     pub validators: std::sync::Arc<[muster_core::config::ValidatorBinding]>,
     /// The scopes of all rules above.
@@ -342,6 +346,7 @@ impl Settings {
             filters: root.list("filter", FilterSettings::read),
             subscribers: root.list("subscriber", SubscriberSettings::read).into_iter().flatten().collect(),
             hooks: hooks::read(&mut root),
+            sites: sites::read(&mut root),
             validators: validators::read(&mut root),
             scopes: diagnostics.scopes.take(),
             secrets: secrets::read(&mut root),
@@ -413,6 +418,7 @@ impl Settings {
             _ => None,
         });
         let files = files.chain(self.access.files());
+        let files = files.chain(self.sites.iter_mut().filter_map(|site| site.tls_ca.as_mut()));
         for path in
             paths.into_iter().flatten().chain(files).chain(self.grpc.tls.files()).chain(self.http.tls.files())
         {

@@ -66,7 +66,7 @@ fn text(section: &mut SectionReader<'_>, key: &'static str, default: Option<&str
 
 /// Checks that `url` has the scheme `plain`, or the one with TLS. The messages omit it, as it may
 /// hold a password.
-fn check_url(section: &SectionReader<'_>, key: &str, url: &str, plain: &str, allows_plain: bool) {
+pub(super) fn check_url(section: &SectionReader<'_>, key: &str, url: &str, plain: &str, allows_plain: bool) {
     let parsed = url.parse::<Uri>().ok().filter(|_| !url.contains(['?', '#', '@', ';']));
     let parts = parsed.as_ref().and_then(|url| Some((url.scheme_str()?.strip_prefix(plain)?, url.host()?)));
     match parts.filter(|(_, host)| !host.is_empty()) {

@@ -60,7 +60,7 @@ fn parts(path: &[String]) -> Vec<&str> {
 fn is_reloadable(path: &[String]) -> bool {
     match parts(path)[..] {
         ["health", "targets" | "max-in-flight" | "max-in-flight-per-host"] => false,
-        ["health" | "filter" | "subscriber" | "hook" | "validator" | "secrets", ..]
+        ["health" | "filter" | "subscriber" | "hook" | "site" | "validator" | "secrets", ..]
         | ["http" | "grpc", "tls", ..]
         | ["config", "encryption" | "syntax" | "rule" | "approval", ..]
         | ["plugins", "grants", _, "hosts" | "secrets"]
@@ -112,6 +112,7 @@ impl Settings {
         next.filters = newer.filters;
         next.subscribers = newer.subscribers;
         next.hooks = newer.hooks;
+        next.sites = newer.sites;
         next.validators = newer.validators;
         next.scopes = newer.scopes;
         next.config.syntax = newer.config.syntax;
@@ -158,6 +159,7 @@ mod tests {
         plugins.grants.MYSQL.secrets = ["db"]
         plugins.grants.MYSQL.hosts = ["auth.example:443"]
         filter = [{ plugin = "canary" }]
+        site = [{ name = "east", urls = ["http://east"], namespace = "*", service = "*" }]
         subscriber = [{ cidr = "10.0.0.0/8", labels = { zone = "a" } }]
         hook = [{ plugin = "webhook", name = "chat" }, { plugin = "webhook" }]
     "#;
@@ -191,7 +193,7 @@ mod tests {
             "config.approval config.encryption.keys config.rule config.syntax \
              filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
              hook.webhook http.tls.min-version log.access log.level plugins.grants.MYSQL.hosts \
-             plugins.grants.MYSQL.secrets secrets.db subscriber"
+             plugins.grants.MYSQL.secrets secrets.db site.east subscriber"
         );
         assert_eq!(
             changes.need_restart.join(" "),

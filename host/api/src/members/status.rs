@@ -137,6 +137,9 @@ types! {
         pub own_plugins: Option<BTreeMap<String, String>>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub skipped_plugin_files: Option<Vec<SkippedPluginFile>>,
+        /// The other sites that it reads.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub sites: Vec<crate::sites::SiteStatus>,
         /// The `obstacle` of each plugin that has one, by `NAME (KIND)`.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         pub plugin_obstacles: BTreeMap<String, String>,

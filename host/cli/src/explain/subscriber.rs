@@ -18,6 +18,13 @@ pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &Lis
         vec!["subscriber".to_owned(), format!("{}, {}", subscriber.ip, subscribed(subscriber))],
         vec!["sees".into(), format!("{} of {}", selection.shown, selection.known)],
     ];
+    if !selection.sites.is_empty() {
+        let sites = selection.sites.join(", ");
+        rows.push(vec![
+            "site".into(),
+            format!("no instance works here, so these are the copies from {sites}"),
+        ]);
+    }
     rows.extend(subscriber.push.map(|push| vec!["push".into(), describe_push(push.state).into()]));
     for (index, step) in selection.steps.iter().enumerate() {
         rows.push(vec![format!("{}. {}", index + 1, step.step.as_str()), describe_step(step, query)]);

@@ -7,6 +7,7 @@ use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT};
 use muster_api::naming::{
     AddressInstance, AddressInstances, DrainAddress, GetAddress, ReadConsistency, describe_refusals,
 };
+use muster_api::sites::ListSiteCopies;
 use muster_base::escape;
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
@@ -191,6 +192,11 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         GetAddress { ip: ip.clone(), port: *port, namespace_id, consistency: Some(ReadConsistency::Strong) };
     let before = server.call(&request).await?.data;
     if before.instances.is_empty() {
+        let GetAddress { ip, port, namespace_id, .. } = request;
+        let copies = ListSiteCopies { namespace_id, ip: Some(ip), port, ..ListSiteCopies::default() };
+        if let Some(refusal) = super::site_copies::refusal(server, &copies).await {
+            return Err(refusal);
+        }
         let among = if before.complete { "" } else { " in the services that you may read" };
         return Err(Failure::failed(format!(
             "there is no instance at this address{among}; see `muster instance list SERVICE`"

@@ -2,6 +2,7 @@
 
 use super::drain::{self, DrainArgs};
 use super::instance_args::InstanceArgs;
+use super::site_copies;
 use super::wait::{self, WaitArgs};
 use crate::arguments::pair;
 use crate::columns::table;
@@ -11,6 +12,7 @@ use crate::scope::ServiceArgs;
 use crate::{Failure, exit, incidents, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_api::naming::{InstanceState, InstanceValues, ServiceContents, SetInstanceHealth};
+use muster_api::sites::ListSiteCopies;
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -116,7 +118,7 @@ fn override_field() -> impl TypedValueParser<Value = OverrideField> {
 
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     let result = runtime()?.block_on(async {
-        match command {
+        let result = match command {
             Command::List { service, cluster, output } => list(service, cluster.as_deref(), *output).await,
             Command::Show { instance, output } => show(instance, *output).await,
             Command::Register(arguments) => register(arguments).await,
@@ -127,9 +129,33 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Drain(arguments) => drain::run(arguments).await,
             Command::SetHealth { instance, health } => set_health(instance, health).await,
             Command::Reset { instance, only } => reset(instance, only).await,
+        };
+        match (result, command) {
+            (
+                Err(failure),
+                Command::Show { instance, .. }
+                | Command::Deregister(instance)
+                | Command::Enable(instance)
+                | Command::Disable(instance)
+                | Command::SetHealth { instance, .. }
+                | Command::Reset { instance, .. },
+            ) => Err(blame_site(instance, failure).await),
+            (result, _) => result,
         }
     });
     result.map(|()| exit::OK)
+}
+
+/// Returns the refusal of a copy from another site, if that is what a failed command has named.
+async fn blame_site(instance: &InstanceArgs, failure: Failure) -> Failure {
+    // Another request would fail as this one has, and take as long.
+    if !matches!(failure, Failure::Failed(_)) {
+        return failure;
+    }
+    let Ok(client) = instance.service.client().await else { return failure };
+    let (ip, port) = instance.address.clone();
+    let request = ListSiteCopies { ip: Some(ip), port: Some(port), ..site_copies::in_service(&client.key) };
+    site_copies::refusal(client.server, &request).await.unwrap_or(failure)
 }
 
 /// Returns the state of a service with everything that the members know of its instances.
@@ -153,10 +179,27 @@ pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<Service
 
 async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    let mut instances = observed_state(&client).await?.instances;
-    instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
+    let state = observed_state(&client).await;
+    let mut copies = match &state {
+        Ok(_) | Err(Failure::Failed(_)) => {
+            site_copies::fetch(client.server, &site_copies::in_service(&client.key)).await
+        }
+        Err(_) => Vec::new(),
+    };
+    let mut instances = match state {
+        Err(_) if !copies.is_empty() => Vec::new(),
+        state => state?.instances,
+    };
+    let is_requested = |name: &str| cluster.is_none_or(|cluster| cluster == name);
+    instances.retain(|instance| is_requested(&instance.cluster_name));
+    copies.retain(|copy| is_requested(&copy.instance.cluster_name));
+    // Scripts count the items, so those are the own instances.
     if !output.print(&json!(instances))? {
         print_table(&instances);
+        if !copies.is_empty() {
+            print_line("");
+            site_copies::print(&copies);
+        }
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ mod retire;
 pub(super) mod service;
 mod service_check;
 mod service_list;
+mod site_copies;
 mod timing;
 mod wait;
 mod watch;

@@ -1,7 +1,7 @@
 //! `muster service list`: Nacos's list of services, with their states.
 
 use crate::Failure;
-use crate::output::OutputArgs;
+use crate::output::{OutputArgs, or_dash};
 use crate::scope::ScopeArgs;
 use muster_api::naming::{ListNacosServices, ListedNacosService, NacosServiceSummary};
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
@@ -59,6 +59,10 @@ impl Row {
         Some(concerns.filter(|one| one.kind == ConcernKind::Unchecked).map(|one| one.instances).sum())
     }
 
+    fn fallback_sites(&self) -> &[String] {
+        self.summary.as_ref().map_or(&[], |summary| &summary.fallback_sites)
+    }
+
     fn to_json(&self) -> Value {
         let [disabled, pending, held_back] = self.counts();
         let mut value = json!(self.item);
@@ -68,6 +72,9 @@ impl Row {
         value["heldBackInstanceCount"] = json!(held_back);
         value["uncheckedInstanceCount"] = json!(self.unchecked());
         value["state"] = json!(self.state());
+        if !self.fallback_sites().is_empty() {
+            value["fallbackSites"] = json!(self.fallback_sites());
+        }
         value
     }
 }
@@ -87,6 +94,8 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
     let has_unchecked = rows.iter().any(|row| row.unchecked() > Some(0));
     columns.extend(has_unchecked.then_some("UNCHECKED"));
     columns.push("STATE");
+    let has_fallbacks = rows.iter().any(|row| !row.fallback_sites().is_empty());
+    columns.extend(has_fallbacks.then_some("CALLS GO TO"));
     let cell = |count: Option<usize>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
     let to_cells = |row: &Row| {
         let mut cells = vec![row.item.group_name.clone(), row.item.name.clone()];
@@ -95,6 +104,7 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
         cells.truncate(width);
         cells.extend(has_unchecked.then(|| cell(row.unchecked())));
         cells.push(row.state().as_str().to_owned());
+        cells.extend(has_fallbacks.then(|| or_dash(row.fallback_sites().join(", "))));
         cells
     };
     output.table(&rows.iter().map(Row::to_json).collect::<Value>(), &columns, rows.iter().map(to_cells))

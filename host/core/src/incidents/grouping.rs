@@ -173,6 +173,9 @@ impl<'a> Grouper<'a> {
                 empty: self.situation.services.get(key).is_none_or(|one| one.snapshot.is_out_of_service()),
                 down,
                 healthy,
+                fallback_sites: (self.situation.services.get(key))
+                    .map(|one| one.snapshot.fallback_sites())
+                    .unwrap_or_default(),
             });
         let keys = counts.into_keys().cloned().collect();
         let incident = Incident {

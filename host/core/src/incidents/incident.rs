@@ -71,6 +71,9 @@ pub struct AffectedService {
     pub down: usize,
     /// Its working instances.
     pub healthy: usize,
+    /// The other sites that take its calls.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fallback_sites: Vec<String>,
 }
 
 /// The traits of all instances of an incident that stand out. Empty if none does.

@@ -23,6 +23,7 @@ mod retention;
 mod ring;
 mod service_state;
 mod services;
+mod sites;
 #[cfg(test)]
 mod tests;
 
@@ -40,12 +41,13 @@ pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
 pub use lapse::{Lapse, LapseOutcome, LapseReport, OUTAGE_MEMORY};
 pub use lists::calls::{Calls, DecidedInstance, Decision, Replacements};
+pub use lists::fallback::SiteCopy;
 pub use lists::instances::{InstanceDiff, InstanceList, Iter};
 pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
 };
-pub use lists::snapshot::{CheckNotes, ServiceSnapshot};
+pub use lists::snapshot::{CheckNotes, ServiceSnapshot, SiteCopies};
 pub use lists::times::ListTimes;
 pub use options::{NamingOptions, RESTART_HOLD};
 pub use overrides::{OverriddenInstance, OverrideField};
@@ -62,6 +64,7 @@ pub use retention::seeds::{SeedError, SeedLifetime, Seeded};
 pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
 pub use service_state::{HealthCounts, ServiceState};
 pub use services::DeleteServiceError;
+pub use sites::{ListingCursor, SiteUpdate};
 
 use crate::cluster::fitness::Fitness;
 use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
@@ -120,6 +123,8 @@ pub struct Naming {
     to_clean: Vec<ServiceKey>,
     sweep_at: Option<Millis>,
     revision: u64,
+    /// The latest revision that a removed service had.
+    removed_revision: u64,
     /// Orders the registrations of a standalone node, which has no versions.
     client_writes: u64,
     /// The end of the restart hold.
@@ -163,6 +168,7 @@ impl Naming {
             to_clean: Vec::new(),
             sweep_at: None,
             revision: 0,
+            removed_revision: 0,
             client_writes: 0,
             retention: Retention::default(),
             held: BTreeMap::new(),
@@ -230,8 +236,10 @@ impl Naming {
                 Some(rules) => rules.apply_to_all(&instances),
                 None => instances,
             };
-            let copies = self.registry.last_known.seeds.current(service);
-            let notes = self.checks.notes(service).with_current_copies(copies);
+            let seeds = &self.registry.last_known.seeds;
+            let notes =
+                self.checks.notes(service).with_linked(seeds.current(service), seeds.expiring(service));
+            let notes = notes.with_fallback(self.fallback(service));
             self.registry.snapshot(service, instances, notes, self.revision)
         });
         if snapshot.as_ref().is_some_and(|snapshot| snapshot.metadata.is_some()) {

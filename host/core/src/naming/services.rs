@@ -59,14 +59,17 @@ impl Naming {
         self.registry.changed_overlays.remove(service);
         self.registry.invalidate_draft(service);
         self.checks.forget_service(service);
-        if self.registry.last_known.contains_service(service) {
-            self.mark_changed(service); // Its last-known instances are still listed.
-        } else {
-            // Otherwise its last instances were removed in this step, and subscribers have yet to learn that.
-            if removed.and_then(|entry| entry.snapshot).is_some_and(|last| last.instances.is_empty()) {
+        let last = removed.and_then(|entry| entry.snapshot);
+        match last.filter(|last| !last.has_instances_anywhere()) {
+            // Subscribers know that it is empty.
+            Some(last)
+                if !self.registry.exists_here(service) && self.registry.usable_copies(service).is_none() =>
+            {
                 self.dirty.remove(service);
+                self.removed_revision = self.removed_revision.max(last.revision);
+                self.effects.push(Effect::Unpublish(service.clone()));
             }
-            self.effects.push(Effect::Unpublish(service.clone()));
+            _ => self.review_listing(service),
         }
     }
 }

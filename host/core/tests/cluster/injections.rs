@@ -3,7 +3,7 @@
 use crate::world::{Absence, Accident, FaultPlan, InjectedBug, Invariant, World};
 use crate::{
     CALM, absent, blackouts, blind, broken_link, calm, deploying, deploying_with_restarts, failing_over,
-    lossy,
+    lossy, with_sites,
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -45,6 +45,8 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::AbsenceRevivesNothing => (&[B::MissesItsAbsence], absent),
         I::SubscriberHoldsCurrentList => (&[B::DropsRetries, B::HidesTheFilter], outages),
         I::OnePrimary | I::FormerPrimaryStaysOut => (&[B::InfersThePrimary], calm),
+        I::NoCopyBesideAWorkingInstance => (&[B::MixesCopies], with_sites),
+        I::SitesChangeNoState => (&[B::ListsCopiesAsOwn], with_sites),
         I::WritersFollowAPromotion => (&[B::DropsPromotions], calm),
     }
 }

@@ -55,6 +55,7 @@ const CALM: FaultPlan = FaultPlan {
     skew: 60,
     blind: false,
     deployments: None,
+    sites: false,
     injected_bug: None,
 };
 
@@ -178,6 +179,16 @@ fn deployments_keep_their_rules_under_every_fault() {
 #[test]
 fn deployments_keep_their_rules_while_members_restart() {
     run_seeds("deploying_with_restarts", deploying_with_restarts);
+}
+
+fn with_sites(seed: u64) -> FaultPlan {
+    let faults = if seed.is_multiple_of(2) { deploying(seed) } else { deploying_with_restarts(seed / 2) };
+    FaultPlan { sites: true, ..faults }
+}
+
+#[test]
+fn callers_get_the_copies_of_another_site_only_while_no_instance_works() {
+    run_seeds("with_sites", with_sites);
 }
 
 fn absent(seed: u64) -> FaultPlan {

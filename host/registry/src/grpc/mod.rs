@@ -152,7 +152,7 @@ impl GrpcNaming {
     fn has_instances(&self, key: &str) -> bool {
         let service = fuzzy::parse_service_key(key);
         let found = service.and_then(|service| self.naming.published().get(&service));
-        found.is_some_and(|found| !found.snapshot.instances.is_empty())
+        found.is_some_and(|found| found.snapshot.has_instances_anywhere())
     }
 
     /// Selects a client's JSON keys by the name that it reported when it connected.

@@ -4,13 +4,34 @@ use super::codes;
 use super::error::ApiError;
 use crate::catalog::{PatternError, SearchError};
 use crate::lists::NotCurrent;
-use crate::naming::{NamingError, WriteError};
+use crate::naming::{NamingError, PublishedServices, WriteError};
 use muster_api::reasons::ErrorReason;
 use muster_core::ServiceKey;
 use muster_core::check_timing::InvalidTiming;
 use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
 use muster_core::service::SelectorError;
 use muster_core::validate::InvalidInstance;
+
+/// Fails if an address in a service is that of another site's copy, which only that site can change.
+pub(crate) fn refuse_site_copy(
+    published: &PublishedServices,
+    service: &ServiceKey,
+    ip: &str,
+    port: u16,
+) -> Result<(), ApiError> {
+    let Some(found) = published.get(service).filter(|found| found.snapshot.has_site_copies()) else {
+        return Ok(());
+    };
+    let mut copies = found.snapshot.site_copies();
+    let Some(copy) = copies.find(|copy| copy.instance.ip == ip && copy.instance.port == port) else {
+        return Ok(());
+    };
+    let text = format!(
+        "{ip}:{port} is a copy from the site {}, which decides its health, flag and weight",
+        copy.site.site
+    );
+    Err(ApiError::bad_request(codes::INSTANCE_ERROR, text))
+}
 
 pub(crate) fn invalid_instance(problem: InvalidInstance) -> ApiError {
     let code = match problem {

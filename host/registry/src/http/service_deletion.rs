@@ -31,7 +31,7 @@ async fn retire_lapsed(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiE
     pairs.extend([(KEY_MAY_BE_EMPTY, "true"), (KEY_EMPTY_BY, &*deadline)]);
     let metadata = pairs.into_iter().collect();
     let retired = ServiceMetadata { ephemeral: snapshot.ephemeral, metadata, ..stored };
-    if call.app.published().get(service).is_some() {
+    if call.app.published().get_own(service).is_some() {
         call.app.naming.update_service(service.clone(), retired).await?;
     } else {
         call.app.naming.create_service(service.clone(), retired).await?;

@@ -5,10 +5,11 @@ use arc_swap::ArcSwap;
 use muster_cluster::MemberLinks;
 use muster_core::audit::ResourceChange;
 use muster_core::cluster::NodeId;
+use muster_core::instance::Cause;
 use muster_core::naming::{Effect, ProbeJob, ServiceSnapshot, Subscription};
 use muster_core::persist::Command;
 use muster_core::switches::Switches;
-use muster_core::{Millis, ServiceKey};
+use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::desired_state::DesiredPlugins;
 use muster_rollout::grants::PluginGrants;
 use std::collections::BTreeMap;
@@ -79,14 +80,8 @@ impl EffectExecutors {
             match effect {
                 Effect::Publish(snapshot) => {
                     let key = snapshot.key.clone();
-                    let exists = !snapshot.instances.is_empty();
-                    let existed = self.published.publish(snapshot.clone());
-                    self.published.updates().record(
-                        &key,
-                        Some(snapshot),
-                        lost.remove(&key).unwrap_or_default(),
-                    );
-                    self.notify_existence(&key, existed, exists);
+                    let previous = self.published.publish(snapshot.clone());
+                    self.announce(&key, [previous, Some(snapshot)], lost.remove(&key).unwrap_or_default());
                 }
                 Effect::Lost(key, instances, cause) => {
                     lost.entry(key)
@@ -94,9 +89,8 @@ impl EffectExecutors {
                         .extend(instances.into_iter().map(|instance| (instance, cause)));
                 }
                 Effect::Unpublish(key) => {
-                    let existed = self.published.remove(&key);
-                    self.published.updates().record(&key, None, lost.remove(&key).unwrap_or_default());
-                    self.notify_existence(&key, existed, false);
+                    let previous = self.published.remove(&key);
+                    self.announce(&key, [previous, None], lost.remove(&key).unwrap_or_default());
                 }
                 Effect::Switches(switches) => self.switches.store(switches),
                 Effect::Plugin(kind, name, desired) => {
@@ -136,7 +130,21 @@ impl EffectExecutors {
         }
     }
 
-    fn notify_existence(&self, service: &ServiceKey, existed: bool, exists: bool) {
+    /// Tells the observer of events and the fuzzy watches of a change between two snapshots.
+    fn announce(
+        &self,
+        service: &ServiceKey,
+        snapshots: [Option<Arc<ServiceSnapshot>>; 2],
+        lost: Vec<(Arc<Instance>, Cause)>,
+    ) {
+        let [existed, exists] = snapshots
+            .each_ref()
+            .map(|one| one.as_deref().is_some_and(ServiceSnapshot::has_instances_anywhere));
+        // Events are those that the service would have without sites.
+        let [old, new] = snapshots.map(|snapshot| snapshot.filter(|snapshot| snapshot.exists_here()));
+        if old.is_some() || new.is_some() || !lost.is_empty() {
+            self.published.updates().record(service, new, lost);
+        }
         if existed != exists {
             self.pushers.iter().for_each(|pusher| pusher.existence_changed(service, exists));
         }

@@ -387,9 +387,14 @@ impl NamingHandle {
         self.try_step(|naming, now| naming.subscribe_from(now, Some(address), subscription)).is_some()
     }
 
-    /// Returns whether the service exists.
+    /// Returns whether the service exists at this site.
     pub fn service_exists(&self, service: &ServiceKey) -> bool {
-        self.published.get(service).is_some()
+        self.published.get_own(service).is_some()
+    }
+
+    /// Returns the ID of the cluster, once this node has joined one.
+    pub fn cluster_id(&self) -> Option<String> {
+        self.store.group().map(|group| group.to_string())
     }
 
     /// Creates a service without instances.
@@ -430,7 +435,7 @@ impl NamingHandle {
         service: ServiceKey,
         metadata: ServiceMetadata,
     ) -> Result<(), WriteError> {
-        let published = self.published.get(&service);
+        let published = self.published.get_own(&service);
         let published = published.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
         let ServiceMetadata { protect_threshold, metadata, selector, .. } = metadata;
         let ephemeral = published.snapshot.ephemeral;
@@ -470,7 +475,7 @@ impl NamingHandle {
         cluster: String,
         settings: ClusterSettings,
     ) -> Result<(), WriteError> {
-        let published = self.published.get(&service);
+        let published = self.published.get_own(&service);
         let published = published.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
         let ephemeral = published.snapshot.ephemeral;
         let key = service.clone();

@@ -77,6 +77,17 @@ impl PublishedServices {
         self.services.get(key).map(|entry| entry.value().clone())
     }
 
+    /// Like [`Self::get`], but not a service that only other sites have.
+    pub fn get_own(&self, key: &ServiceKey) -> Option<Arc<PublishedService>> {
+        self.get(key).filter(|service| service.snapshot.exists_here())
+    }
+
+    /// Returns the snapshots that are selected, unordered. It must not block.
+    pub fn snapshots(&self, is_selected: impl Fn(&ServiceSnapshot) -> bool) -> Vec<Arc<ServiceSnapshot>> {
+        let selected = self.services.iter().filter(|entry| is_selected(&entry.snapshot));
+        selected.map(|entry| entry.snapshot.clone()).collect()
+    }
+
     /// Returns all services, unordered.
     pub fn all(&self) -> Vec<Arc<PublishedService>> {
         self.services.iter().map(|entry| entry.value().clone()).collect()
@@ -84,7 +95,7 @@ impl PublishedServices {
 
     /// Returns whether any service is ephemeral.
     pub(crate) fn has_ephemeral(&self) -> bool {
-        self.services.iter().any(|entry| entry.snapshot.ephemeral)
+        self.services.iter().any(|entry| entry.snapshot.ephemeral && entry.snapshot.exists_here())
     }
 
     /// Returns the current index of a namespace.
@@ -95,6 +106,13 @@ impl PublishedServices {
     /// Returns the namespaces that have services.
     pub fn namespaces(&self) -> BTreeSet<String> {
         self.lock_index().keys().cloned().collect()
+    }
+
+    /// Like [`Self::namespaces`], without those whose services only other sites have.
+    pub fn own_namespaces(&self) -> BTreeSet<String> {
+        let mut all = self.namespaces();
+        all.retain(|namespace| self.index(namespace).all.iter().any(|key| self.get_own(key).is_some()));
+        all
     }
 
     /// Returns the number of services in a namespace, without the empty ones that only await their expiry.
@@ -130,28 +148,30 @@ impl PublishedServices {
         self.services.is_empty()
     }
 
-    /// Returns whether the service had instances before.
-    pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> bool {
+    /// Returns the previous snapshot.
+    pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> Option<Arc<ServiceSnapshot>> {
         let key = snapshot.key.clone();
-        let has_instances = !snapshot.instances.is_empty();
+        let fill =
+            |snapshot: &ServiceSnapshot| (!snapshot.instances.is_empty(), snapshot.has_instances_anywhere());
+        let (has_own, has_any) = fill(&snapshot);
         let previous = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
-        let had_instances = previous.map(|previous| !previous.snapshot.instances.is_empty());
-        if had_instances != Some(has_instances) {
-            self.update_index(&key, true, has_instances);
-            self.update_dns_names(&key, had_instances, Some(has_instances));
+        let previous = previous.map(|previous| previous.snapshot.clone());
+        let before = previous.as_deref().map(fill);
+        if before != Some((has_own, has_any)) {
+            self.update_index(&key, true, has_own);
+            self.update_dns_names(&key, before.map(|(_, had_any)| had_any), Some(has_any));
         }
         self.mark_unsaved(&key);
-        had_instances == Some(true)
+        previous
     }
 
-    /// Returns whether the service had instances before.
-    pub(crate) fn remove(&self, key: &ServiceKey) -> bool {
+    /// Returns the previous snapshot.
+    pub(crate) fn remove(&self, key: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.update_index(key, false, false);
-        let previous = self.services.remove(key);
-        let had_instances = previous.map(|(_, previous)| !previous.snapshot.instances.is_empty());
-        self.update_dns_names(key, had_instances, None);
+        let previous = self.services.remove(key).map(|(_, previous)| previous.snapshot.clone());
+        self.update_dns_names(key, previous.as_deref().map(ServiceSnapshot::has_instances_anywhere), None);
         self.mark_unsaved(key);
-        had_instances == Some(true)
+        previous
     }
 
     /// Indexes the DNS names of the services that are published from now on, in `namespaces` or in all.

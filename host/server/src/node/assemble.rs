@@ -1,6 +1,6 @@
 //! Startup: first opens the node's resources, then starts its components.
 
-use super::data_dir::{DATA_FILE, DataDir};
+use super::data_dir::{DATA_FILE, DataDir, SITES_DIRECTORY};
 use super::error::StartError;
 use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
@@ -26,6 +26,7 @@ use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
 use muster_registry::naming::{self, NamingInbox, NamingSender};
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
+use muster_sites::{SiteContext, Sites};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -240,7 +241,16 @@ impl OpenedNode {
         super::migration::watch(&stages.work, Arc::clone(&status), configs.clone(), registry.naming.clone());
         let hooks = events::start_hooks(&context, &registry).await?;
         secret_files::watch(&stages.work, secrets.clone(), context.current_settings.clone());
+        let site_context = SiteContext {
+            naming: registry.naming.clone(),
+            secrets: secrets.clone(),
+            directory: data_dir.file(SITES_DIRECTORY),
+            tasks: stages.work.clone(),
+            clock: clock.clone(),
+        };
+        let sites = Box::pin(Sites::start(site_context, &settings.sites)).await;
         let reloader = SettingsReloader {
+            sites: sites.clone(),
             current: context.current_settings.clone(),
             status: Arc::clone(&status),
             tls: tls.clone(),
@@ -262,6 +272,7 @@ impl OpenedNode {
             grpc: registry.services.grpc.clone(),
             configs: configs.clone(),
             data_file: data_dir.file(DATA_FILE),
+            sites,
             limits: super::setup::param_limits(context.settings),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),

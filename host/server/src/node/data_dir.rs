@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 pub const DATA_FILE: &str = "muster.redb";
 /// Name of the file with the last-known ephemeral instances.
 pub const LAST_KNOWN_FILE: &str = "remembered.jsonl";
+/// Name of the directory with the saved copies of other sites.
+pub const SITES_DIRECTORY: &str = "sites";
 /// Name of the lock file.
 pub const LOCK_FILE: &str = "muster.lock";
 /// Permission bits of the group and of other users.

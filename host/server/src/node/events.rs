@@ -96,11 +96,11 @@ impl ObservedServices for RegistryServices {
     }
 
     fn get(&self, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
-        self.0.published().get(service).map(|service| service.snapshot.clone())
+        self.0.published().get_own(service).map(|service| service.snapshot.clone())
     }
 
     fn all(&self) -> Vec<Arc<ServiceSnapshot>> {
-        self.0.published().all().iter().map(|service| service.snapshot.clone()).collect()
+        self.0.published().snapshots(ServiceSnapshot::exists_here)
     }
 
     fn take_updates(&self) -> UpdateBatch {

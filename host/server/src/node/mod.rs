@@ -26,7 +26,7 @@ mod setup;
 mod validators;
 
 pub use data_dir::DataDirError;
-pub use data_dir::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE, ReadOnlyDataDir};
+pub use data_dir::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE, ReadOnlyDataDir, SITES_DIRECTORY};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
 pub use reload::{ReloadOutcome, SettingsReloader};

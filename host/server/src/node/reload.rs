@@ -20,6 +20,7 @@ use muster_rollout::RolloutContext;
 use muster_rollout::grants::PluginGrants;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{CurrentSettings, Settings, SettingsChanges, SettingsError};
+use muster_sites::{SiteError, Sites};
 use std::sync::Arc;
 
 /// Why settings or a certificate cannot be used.
@@ -29,6 +30,8 @@ enum ReloadError {
     File(#[from] SettingsError),
     #[error(transparent)]
     Invalid(#[from] StartError),
+    #[error(transparent)]
+    Site(#[from] SiteError),
     #[error("{0}")]
     Expired(String),
     #[error(transparent)]
@@ -49,6 +52,7 @@ pub struct SettingsReloader {
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) hooks: Hooks,
+    pub(super) sites: Sites,
     pub(super) configs: ConfigService,
     pub(super) rollouts: RolloutContext,
     pub(super) clock: Clock,
@@ -183,6 +187,7 @@ impl SettingsReloader {
             node.current.store(settings);
         });
         applied.await?;
+        self.sites.reload(&self.current.load().sites);
         self.binder.replace_local(filters).await;
         let configs = Arc::clone(self.configs.index());
         tokio::task::spawn_blocking(move || configs.set_keyring(keyring)).await?;
@@ -212,6 +217,7 @@ fn read(current: &Settings, clock: &Clock) -> Result<(Settings, SecretStore), Re
     setup::bootstrap_password(&newer, &secrets)?;
     setup::nacos_tokens(&newer, &secrets)?;
     setup::identity_providers(&newer, &secrets)?;
+    muster_sites::validate(&newer.sites, &secrets)?;
     // If a section is unchanged, a bad certificate is not the fault of the settings.
     if newer.http.tls != current.http.tls {
         unexpired(setup::http_tls(&newer), clock)?;

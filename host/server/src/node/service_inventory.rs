@@ -14,7 +14,7 @@ pub(super) struct RegistryInventory {
 
 impl ServiceInventory for RegistryInventory {
     fn namespaces(&self) -> BTreeSet<String> {
-        self.naming.published().namespaces()
+        self.naming.published().own_namespaces()
     }
 
     fn has_lapses(&self, namespace: &str) -> bool {

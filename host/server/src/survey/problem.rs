@@ -40,6 +40,8 @@ impl Impact {
             | Code::ConfigStale
             | Code::ReloadFailed
             | Code::ChecksLate
+            | Code::SiteSilent
+            | Code::SiteEmpty
             | Code::PluginSkipped
             | Code::PluginFileMissing
             | Code::ProviderUnavailable

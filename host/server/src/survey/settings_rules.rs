@@ -76,8 +76,8 @@ impl RuleChecker {
             (&checks, "; if it is no longer needed, run `muster check unbind`"),
         ];
         if kinds.iter().any(|(scopes, _)| !scopes.is_empty()) {
-            let services = self.binder.naming.published().all();
-            let services = services.iter().map(|service| service.snapshot.clone()).collect();
+            // A filter selects from the copies of other sites too.
+            let services = self.binder.naming.published().snapshots(|_| true);
             let inventory = Inventory { services, ..self.configs.inventory() };
             for (scopes, removal) in kinds {
                 for Unmatched { what, advice, .. } in inventory.unmatched(scopes) {

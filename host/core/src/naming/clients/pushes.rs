@@ -121,7 +121,12 @@ impl Naming {
         let Some(subscribers) = self.registry.subscribers.get(service) else { return true };
         let is_empty = snapshots.map(|snapshot| snapshot.map(|snapshot| snapshot.instances.is_empty()));
         let snapshots = match (snapshots, is_empty) {
-            (_, [Some(true), Some(true)]) => return false,
+            ([Some(old), Some(new)], [Some(true), Some(true)]) => {
+                if !old.has_site_copies() && !new.has_site_copies() {
+                    return false;
+                }
+                [old, new]
+            }
             ([Some(old), Some(new)], [Some(false), Some(false)]) => [old, new],
             // Whatever their clusters: the restart hold or unfitness may have withheld the empty list.
             (_, [_, Some(false)]) => {
@@ -173,7 +178,7 @@ impl Naming {
         let Some(subscribers) = self.registry.subscribers.get(service).map(|all| all.by_client()) else {
             return true;
         };
-        let to: Vec<_> = if push.to.is_for_change() {
+        let mut to: Vec<_> = if push.to.is_for_change() {
             subscribers.values().filter(|one| push.to.contains(&one.client, &one.clusters)).cloned().collect()
         } else {
             push.to.clients.iter().filter_map(|id| subscribers.get(id)).cloned().collect()
@@ -181,21 +186,32 @@ impl Naming {
         let was_published = self.registry.services.get(service).is_some_and(|entry| entry.ever_published);
         let snapshot = self.registry.latest_snapshot(service).or_else(|| self.publish_snapshot(now, service));
         let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
+        let query = |clusters| InstanceQuery { clusters, enabled_only: true, ..InstanceQuery::default() };
         if push.to.is_for_change() {
-            self.pushes.throttle(now, service, to.len().saturating_mul(snapshot.instances.len()));
+            let instances = snapshot.list_for(&query("")).instances.len();
+            self.pushes.throttle(now, service, to.len().saturating_mul(instances));
         }
         if !self.fitness.serves_list(snapshot.needs_no_durable_data()) {
             return false; // All lists are pushed again when that changes.
         }
+        let mut is_sent = true;
         if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {
-            self.hold(service, &to);
-            return false;
+            let gets_nothing = |one: &mut Arc<Subscription>| {
+                let query = InstanceQuery { clusters: &one.clusters, ..query("") };
+                !snapshot.falls_back(&query)
+            };
+            let held: Vec<_> = to.extract_if(.., gets_nothing).collect();
+            is_sent = held.is_empty() && snapshot.has_site_copies();
+            if !is_sent {
+                self.hold(service, &held);
+            }
+        } else {
+            self.held.remove(service);
         }
-        self.held.remove(service);
         if !to.is_empty() {
             self.effects.push(Effect::Push { since: push.since, snapshot, to });
         }
-        true
+        is_sent
     }
 
     /// Returns the snapshot pushed for an unknown service.

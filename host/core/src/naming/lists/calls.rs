@@ -2,7 +2,8 @@
 //!
 //! Queries, pushes, DNS, filters, summaries, `explain` and drains all use these steps, in this order:
 //!
-//! 1. Leave out other service clusters, and disabled instances.
+//! 1. Leave out other service clusters, and disabled instances. If none of the rest works, the other steps
+//!    may run on the copies of other sites instead; see [`super::fallback`].
 //! 2. Hold back newcomers, while an instance that has passed their check gets calls, or a healthy copy.
 //! 3. Spare the failing instances that neither a passing one nor copies replace: show them as healthy.
 //! 4. Apply the protection threshold.
@@ -299,7 +300,7 @@ impl ServiceSnapshot {
             && self.substitutes().is_some_and(|substitutes| substitutes.bound_threshold > 0.0)
     }
 
-    /// Runs all steps for `query`.
+    /// Runs all steps for `query` on the own instances.
     pub fn decide(&self, query: &InstanceQuery<'_>) -> Decision<'_> {
         let clusters = ClusterFilter::parse(query.clusters);
         let passes = LazyCell::new(|| self.passes_in(&clusters, self.substitutes().map(|all| &all.spared)));
@@ -346,7 +347,7 @@ impl ServiceSnapshot {
 
     /// Returns the instances that match `query`.
     pub fn select(&self, query: &InstanceQuery<'_>) -> QueryResult {
-        let Decision { instances, threshold } = self.decide(query);
+        let Decision { instances, threshold } = self.list_for(query).decide(query);
         let listed = instances.into_iter().filter(|one| one.calls.exclusion().is_none());
         QueryResult {
             instances: listed.map(|one| one.shown.clone()).collect(),
@@ -354,9 +355,9 @@ impl ServiceSnapshot {
         }
     }
 
-    /// Explains the result of [`Self::select`].
+    /// Explains the result of [`Self::select`], for the instances of [`Self::list_for`].
     pub fn trace(&self, query: &InstanceQuery<'_>) -> QueryTrace {
-        let Decision { instances, threshold } = self.decide(query);
+        let Decision { instances, threshold } = self.list_for(query).decide(query);
         QueryTrace { exclusions: instances.iter().map(|one| one.calls.exclusion()).collect(), threshold }
     }
 
@@ -364,7 +365,7 @@ impl ServiceSnapshot {
     /// would take the last survivor of a zone for a healthy zone.
     pub fn filter_input(&self, query: &InstanceQuery<'_>) -> FilterInput {
         let mut input = FilterInput::default();
-        for DecidedInstance { shown, calls, .. } in self.decide(query).instances {
+        for DecidedInstance { shown, calls, .. } in self.list_for(query).decide(query).instances {
             if let exclusion @ (None | Some(ExclusionStep::Failing)) = calls.exclusion() {
                 input.push(shown.clone(), exclusion.is_some());
             }
@@ -401,7 +402,7 @@ impl ServiceSnapshot {
 
 /// The reason to believe that an instance works, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Evidence {
+pub(in crate::naming) enum Evidence {
     /// It has never passed, and fails or is a newcomer.
     None,
     /// It fails, but has passed before. Any revision counts, because operators change checks during outages.
@@ -413,7 +414,7 @@ enum Evidence {
 }
 
 impl Evidence {
-    fn of(instance: &Instance) -> Self {
+    pub(in crate::naming) fn of(instance: &Instance) -> Self {
         match instance.health() {
             Health::ReportedDown | Health::Standby | Health::Failing if instance.check.passed.is_empty() => {
                 Self::None

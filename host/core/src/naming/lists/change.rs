@@ -91,12 +91,17 @@ impl<'a> SnapshotPair<'a> {
 
     /// Returns the change in the result of `query`, or in the input of its push filter.
     pub(in crate::naming) fn compare(&mut self, query: &InstanceQuery<'_>) -> Option<ListChange> {
-        let cost = self.isolated.as_ref().map_or_else(|| self.snapshots[1].instances.len(), Vec::len);
+        let lists = self.snapshots.map(|snapshot| snapshot.list_for(query));
+        // Any change of an own instance can begin or end a fallback.
+        let is_own = [0, 1].into_iter().all(|side| std::ptr::eq(lists[side], self.snapshots[side]));
+        let isolated = self.isolated.as_deref().filter(|_| is_own);
+        let cost = isolated.map_or_else(|| lists[1].instances.len(), <[_]>::len);
         let Some(remaining) = self.remaining_instances.checked_sub(cost.max(1)) else {
             return Some(ListChange::Loss);
         };
         self.remaining_instances = remaining;
-        let [(old, was_protected), (new, is_protected)] = [0, 1].map(|side| self.entries(side, query));
+        let [(old, was_protected), (new, is_protected)] =
+            [0, 1].map(|side| self.entries(lists[side], side, isolated, query));
         if was_protected == is_protected && old == new {
             return None;
         }
@@ -109,9 +114,15 @@ impl<'a> SnapshotPair<'a> {
     }
 
     /// Returns the entries of one snapshot that may differ, and whether the protection threshold is reached.
-    fn entries(&self, side: usize, query: &InstanceQuery<'_>) -> (Vec<Entry<'a>>, bool) {
-        let Some(differences) = &self.isolated else {
-            let decision = self.snapshots[side].decide(query);
+    fn entries(
+        &self,
+        list: &'a ServiceSnapshot,
+        side: usize,
+        isolated: Option<&[InstanceDiff<'a>]>,
+        query: &InstanceQuery<'_>,
+    ) -> (Vec<Entry<'a>>, bool) {
+        let Some(differences) = isolated else {
+            let decision = list.decide(query);
             let entries = decision.instances.iter();
             let entries = entries.filter_map(|one| Entry::new(one.instance, one.calls, self.is_filtered));
             return (entries.collect(), decision.threshold.is_some_and(|threshold| threshold.reached));

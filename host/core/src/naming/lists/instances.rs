@@ -123,7 +123,7 @@ impl TreeNode {
 
 impl InstanceList {
     /// Keeps the first instance of each key. The second list holds the keys that had duplicates.
-    pub(in crate::naming) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
+    pub(crate) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
         all.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         let groups = all.chunk_by(|a, b| a.sort_key() == b.sort_key());
         let nth = |at: usize| groups.clone().filter_map(|group| group.get(at)).cloned().collect();

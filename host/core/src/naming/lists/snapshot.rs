@@ -8,6 +8,7 @@ use crate::named_check::SelectedCheck;
 use crate::primary::PrimaryRecord;
 use crate::retirement::Retirement;
 use crate::service::ServiceMetadata;
+use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -39,7 +40,7 @@ pub(in crate::naming) struct Substitutes {
     pub bound_threshold: f32,
 }
 
-/// The effects of a service's checks other than on health.
+/// The effects of a service's checks other than on health, and the copies from other registries.
 #[derive(Clone, Debug, Default)]
 pub struct CheckNotes {
     /// A cache, which follows from the instances.
@@ -48,11 +49,47 @@ pub struct CheckNotes {
     rare: Option<Box<RareNotes>>,
 }
 
+/// The copies of one site in one service.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SiteCopies {
+    /// The name of the site.
+    pub site: ArcStr,
+    /// See [`Site::is_silent`](crate::sites::Site::is_silent).
+    pub is_silent: bool,
+    /// The instances as the site has listed them.
+    pub instances: InstanceList,
+}
+
+/// The copies of all sites in one snapshot.
+#[derive(Clone, Debug)]
+pub(in crate::naming) struct Fallback {
+    /// Sorted by name.
+    pub(super) sites: Arc<[SiteCopies]>,
+    pub(super) exists_here: bool,
+    /// A cache: the lists of the sites that respond, and of the silent ones. The first reader that finds no
+    /// working instance computes it, so a change costs the naming loop nothing here.
+    pub(super) lists: OnceLock<[Option<Arc<ServiceSnapshot>>; 2]>,
+}
+
+impl Fallback {
+    pub(in crate::naming) const fn new(sites: Arc<[SiteCopies]>, exists_here: bool) -> Self {
+        Self { sites, exists_here, lists: OnceLock::new() }
+    }
+}
+
+impl PartialEq for Fallback {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.sites, self.exists_here) == (&other.sites, other.exists_here)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 struct RareNotes {
     skips_batches: bool,
     primary: Option<Arc<PrimaryRecord>>,
     current_copies: InstanceList,
+    expiring_copies: InstanceList,
+    fallback: Option<Fallback>,
 }
 
 impl CheckNotes {
@@ -62,16 +99,38 @@ impl CheckNotes {
         Self { substitutes: OnceLock::new(), rare }
     }
 
-    /// Adds the instances that are copied from another registry, and have no remaining time.
-    pub(in crate::naming) fn with_current_copies<'a>(
+    /// Adds the instances that a link lists: those that have no remaining time, and the others.
+    pub(in crate::naming) fn with_linked<'a>(
         mut self,
-        copies: impl Iterator<Item = &'a Arc<Instance>>,
+        current: impl Iterator<Item = &'a Arc<Instance>>,
+        expiring: impl Iterator<Item = &'a Arc<Instance>>,
     ) -> Self {
-        let copies: Vec<_> = copies.cloned().collect();
-        if !copies.is_empty() {
-            self.rare.get_or_insert_default().current_copies = copies.into();
+        let current: Vec<_> = current.cloned().collect();
+        let expiring: Vec<_> = expiring.cloned().collect();
+        if !current.is_empty() || !expiring.is_empty() {
+            let rare = self.rare.get_or_insert_default();
+            rare.current_copies = current.into();
+            rare.expiring_copies = expiring.into();
         }
         self
+    }
+
+    /// Adds the copies of other sites.
+    pub(in crate::naming) fn with_fallback(mut self, fallback: Option<Fallback>) -> Self {
+        if fallback.is_some() {
+            self.rare.get_or_insert_default().fallback = fallback;
+        }
+        self
+    }
+
+    pub(super) fn fallback(&self) -> Option<&Fallback> {
+        self.rare.as_ref()?.fallback.as_ref()
+    }
+
+    /// Returns whether an instance is listed by a link, and not registered here.
+    pub(in crate::naming) fn is_linked(&self, instance: &Instance) -> bool {
+        self.is_current_copy(instance)
+            || self.rare.as_ref().is_some_and(|rare| rare.expiring_copies.get(instance.sort_key()).is_some())
     }
 
     pub(super) fn is_current_copy(&self, instance: &Instance) -> bool {

@@ -13,7 +13,7 @@ use super::last_contact::{ContactSource, LastContact};
 use super::lists::draft::{ListDraft, Overlays};
 use super::lists::fact_mask::{FactMasks, with_masks};
 use super::lists::instances::InstanceList;
-use super::lists::snapshot::{CheckNotes, ServiceSnapshot};
+use super::lists::snapshot::{CheckNotes, ServiceSnapshot, SiteCopies};
 use super::retention::last_known::LastKnownInstances;
 use crate::check_state::CheckRecord;
 use crate::hash::HashMap;
@@ -289,6 +289,8 @@ pub(super) struct Registry {
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
     pub last_known: LastKnownInstances,
+    /// The copies of other sites, sorted by site.
+    pub site_copies: ServiceMap<Arc<[SiteCopies]>>,
     /// The usage that counts against the quotas.
     pub usage: UsageTable,
     pub totals: Totals,
@@ -397,6 +399,7 @@ impl Registry {
         shrink(&mut self.clients);
         shrink(&mut self.services);
         shrink(&mut self.empty);
+        shrink(&mut self.site_copies);
         shrink(&mut self.subscribers);
     }
 
@@ -541,18 +544,30 @@ impl Registry {
         self.services.get(key)?.draft.is_some().then_some(changes)
     }
 
+    /// Returns whether a service has an entry, or last-known instances.
+    pub(super) fn exists_here(&self, key: &ServiceKey) -> bool {
+        self.services.contains_key(key) || self.last_known.contains_service(key)
+    }
+
+    /// Returns the copies of other sites in a service, unless it is persistent here.
+    pub(super) fn usable_copies(&self, key: &ServiceKey) -> Option<&Arc<[SiteCopies]>> {
+        let copies = self.site_copies.get(key)?;
+        let is_ephemeral = self.services.get(key).map(|entry| entry.ephemeral);
+        is_ephemeral.or_else(|| Some(self.metadata.get(key)?.ephemeral)).unwrap_or(true).then_some(copies)
+    }
+
     /// Builds the list of a service, with overlays, then masks, and last-known instances.
     pub(super) fn list(&mut self, key: &ServiceKey, masks: Option<&FactMasks>) -> Option<InstanceList> {
         if let Some(subscribers) = self.subscribers.get_mut(key) {
             subscribers.last_known_snapshot = None;
         }
+        if !self.exists_here(key) && self.usable_copies(key).is_none() {
+            return None;
+        }
         let last_known = self.last_known.instances(key);
         let overlays = self.overlays.get(key);
         let Some(service) = self.services.get_mut(key) else {
-            return self
-                .last_known
-                .contains_service(key)
-                .then(|| with_masks(masks, &ListDraft::build(last_known, overlays).instances));
+            return Some(with_masks(masks, &ListDraft::build(last_known, overlays).instances));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
             let published = service.newest_first().flat_map(|(_, publication)| publication.instances.iter());

@@ -6,5 +6,6 @@ pub(super) mod comparison;
 pub(super) mod drain;
 pub(super) mod primary;
 pub(super) mod registrations;
+mod serving;
 pub(super) mod summary;
 pub(super) mod view;

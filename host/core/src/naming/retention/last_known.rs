@@ -568,13 +568,8 @@ impl Naming {
             if is_lost {
                 self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
             }
-            if !self.registry.services.contains_key(&service)
-                && !self.registry.last_known.contains_service(&service)
-            {
-                self.effects.push(Effect::Unpublish(service.clone()));
-            }
             self.registry.invalidate_draft(&service);
-            self.mark_changed(&service);
+            self.review_listing(&service);
         }
     }
 }

@@ -268,6 +268,11 @@ impl Seeds {
         self.listed(service).filter(|seed| seed.is_current()).map(|seed| &seed.instance)
     }
 
+    /// Returns the other listed instances.
+    pub(in crate::naming) fn expiring(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.listed(service).filter(|seed| !seed.is_current()).map(|seed| &seed.instance)
+    }
+
     /// Returns the instances whose providers may be on their way to the source.
     pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)

@@ -31,6 +31,7 @@ mod roles;
 mod saved_state;
 mod seeds;
 mod sharing;
+mod sites;
 mod unchecked;
 mod warnings;
 

@@ -137,7 +137,12 @@ impl World {
 
     /// Returns the list of a node that is ready.
     pub(super) fn fleet_list(&self, node: usize) -> Option<&Arc<ServiceSnapshot>> {
-        self.nodes[node].as_ref().filter(|node| node.ready)?.published.get(&shop())
+        self.nodes[node]
+            .as_ref()
+            .filter(|node| node.ready)?
+            .published
+            .get(&shop())
+            .filter(|list| list.exists_here())
     }
 
     /// Returns whether all nodes are ready, and show a process in this state.

@@ -54,6 +54,7 @@ impl World {
         let is_write = match effect {
             Effect::Publish(list) if list.key == shop() => {
                 if self.nodes[node].as_ref().is_some_and(|node| node.ready) {
+                    self.assert_no_copy_beside_a_working_instance(node, list);
                     self.assert_calls_and_states(node, list);
                     self.assert_recovery_has_pass(node, list);
                 }

@@ -60,6 +60,8 @@ invariants! {
     OnePrimary,
     FormerPrimaryStaysOut,
     WritersFollowAPromotion,
+    NoCopyBesideAWorkingInstance,
+    SitesChangeNoState,
 }
 
 impl Invariant {
@@ -88,6 +90,7 @@ impl Invariant {
         match self {
             Self::NoAcknowledgedWriteLost => "concepts.md: durable writes; N334, N345",
             Self::Convergence => "README: all nodes are equal after a partition; N329, N330, N336, N344",
+            Self::NoCopyBesideAWorkingInstance | Self::SitesChangeNoState => "reference/sites.md",
             Self::OneOwner => "N300, N323",
             Self::RevisionsIncrease => "naming::ServiceSnapshot::revision",
             Self::NoEmptyPush => "concepts.md: restarts",

@@ -11,6 +11,7 @@ mod invariants;
 mod network;
 mod nodes;
 mod providers;
+mod sites;
 mod subscribers;
 mod targets;
 mod writers;
@@ -69,6 +70,8 @@ pub(crate) struct FaultPlan {
     pub(crate) blind: bool,
     /// A service under a check binding is deployed again and again.
     pub(crate) deployments: Option<Accident>,
+    /// Another site has that service too.
+    pub(crate) sites: bool,
     /// A deliberate bug that must violate an invariant.
     pub(crate) injected_bug: Option<InjectedBug>,
 }
@@ -136,6 +139,10 @@ pub(crate) enum InjectedBug {
     DropsPromotions,
     /// The state of a service is that of an earlier list.
     KeepsAnOldState,
+    /// Callers get the copies of another site beside the own instances.
+    MixesCopies,
+    /// Copies are listed as those of a link are.
+    ListsCopiesAsOwn,
 }
 
 enum Packet {
@@ -161,6 +168,7 @@ enum Event {
     Connection(usize),
     Provider(usize),
     Fleet,
+    Site,
     Database(databases::DatabaseEvent),
     Subscriber(usize),
     PushTimeout(usize, Arc<Subscription>),
@@ -342,6 +350,9 @@ impl World {
         if plan.deployments.is_some() {
             world.add_fleet();
         }
+        if plan.sites {
+            world.schedule(4_000, Event::Site);
+        }
         world.schedule(7_000, Event::InjectFaults);
         world
     }
@@ -432,6 +443,7 @@ impl World {
             Event::Connection(client) => self.connection(client),
             Event::Provider(index) => self.provide(index),
             Event::Fleet => self.run_fleet(),
+            Event::Site => self.read_site(),
             Event::Database(event) => self.handle_database_event(event),
             Event::Subscriber(index) => self.run_subscriber(index),
             Event::PushTimeout(node, to) => self.retry_push(node, &to),

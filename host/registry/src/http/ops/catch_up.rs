@@ -15,7 +15,7 @@ pub(crate) async fn unless(
     service: &ServiceKey,
     allows: impl FnOnce(Option<&ServiceSnapshot>) -> bool,
 ) -> Result<(), ApiError> {
-    let published = call.app.published().get(service);
+    let published = call.app.published().get_own(service);
     if !allows(published.as_ref().map(|published| &*published.snapshot)) {
         call.app.lists.ensure_current(service)?;
         call.app.naming.read_barrier().await?;

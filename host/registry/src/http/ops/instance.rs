@@ -7,7 +7,7 @@ use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::http::errors::{invalid_instance, over_quota, service_not_found};
+use crate::http::errors::{invalid_instance, over_quota, refuse_site_copy, service_not_found};
 use crate::http::forms;
 use crate::http::params::is_true;
 use crate::http::reply::ResponseBody;
@@ -66,6 +66,7 @@ pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
     call.app.naming.report_wrong_kind(&call.client(), &service, &instance, instance.ephemeral);
     let Instance { ip, port, ephemeral, .. } = instance;
+    refuse_site_copy(call.app.published(), &service, &ip, port)?;
     if !ephemeral {
         call.app.naming.deregister_persistent(service, &ip, port).await?;
         return Ok(done(call));
@@ -94,6 +95,7 @@ pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
 /// Fails for an unknown service (N067), and for a new persistent instance at a denied address.
 pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
+    refuse_site_copy(call.app.published(), &service, &instance.ip, instance.port)?;
     catch_up::with_service(call, &service).await?;
     let Some(published) = call.app.lists.current(&service)? else {
         let text =
@@ -125,6 +127,8 @@ pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
 
 /// Updates the given fields of an existing instance's overlay (N070–N073).
 pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
+    let (ip, port) = forms::address(call)?;
+    refuse_site_copy(call.app.published(), &service, ip, port)?;
     catch_up::with_instance(call, &service).await?;
     let instance = find(call, &service)?;
     let metadata = call.params.get("metadata").map(|text| forms::metadata(Some(text))).transpose()?;

@@ -65,9 +65,13 @@ pub(crate) fn states(app: &NamingApi) -> ServiceStates {
     app.situation.history.read().states(app.clock.date(), app.status.data_current.failure().is_none())
 }
 
-/// Returns a service, also one that was [removed](StateView::removed), or 404.
+/// Returns a service, also one that was [removed](StateView::removed) or that only other sites have, or 404.
 pub(crate) async fn find(app: &NamingApi, key: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
-    if app.lists.current(key)?.is_none()
+    let is_absent = app.lists.current(key)?.is_none();
+    if let Some(elsewhere) = app.published().get(key).filter(|_| is_absent) {
+        return Ok(elsewhere.snapshot.clone());
+    }
+    if is_absent
         && states(app).lapse(key).is_some()
         && let Some(removed) = StateView::fetch(app).await?.missed(key)
     {

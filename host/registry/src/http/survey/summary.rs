@@ -12,7 +12,7 @@ use muster_core::events::Outage;
 use muster_core::health::CheckRules;
 use muster_core::incidents::{Grouping, ServiceSituation, count_causes};
 use muster_core::named_check::SelectedCheck;
-use muster_core::naming::{Protection, ServiceSnapshot};
+use muster_core::naming::{HealthSummary, Protection, ServiceSnapshot};
 use muster_core::{Metadata, Millis, ServiceKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,11 +51,17 @@ pub(crate) fn of(
     let emptied_at = view.states.lapse(&snapshot.key).and_then(|lapse| lapse.emptied_at);
     let mut health = snapshot.summary(protection, view.of(snapshot));
     health.may_be_empty &= emptied_at.is_none();
+    let fallback_sites = snapshot.fallback_sites();
+    if !fallback_sites.is_empty() {
+        // Callers get no own instance.
+        health = HealthSummary { effective_healthy: 0, protected: false, spared: None, ..health };
+    }
     let since = oldest.map_or(emptied_at, |outage| outage.is_exact.then_some(outage.since));
     let primary = snapshot.primary_status();
     ServiceSummary {
         name: ServiceName(snapshot.key.clone()),
-        removed: false,
+        removed: !snapshot.exists_here() && emptied_at.is_some(),
+        fallback_sites,
         ephemeral: snapshot.ephemeral,
         health,
         subscribers: view.subscribers.of(&snapshot.key),

@@ -16,6 +16,7 @@ mod registrations;
 pub(super) mod seeds;
 mod service_state;
 mod services;
+mod sites;
 mod test_check;
 mod validation;
 
@@ -40,6 +41,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     seeds::routes(table);
     service_state::routes(table);
     services::routes(table);
+    sites::routes(table);
     test_check::routes(table);
     validation::routes(table);
     clients::routes(table);

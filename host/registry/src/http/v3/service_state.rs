@@ -86,7 +86,9 @@ async fn state(call: &Call<'_>) -> HttpResult {
         details = Some(step.await?);
     }
     let (overridden, origins) = details.unzip();
-    let Some(published) = call.app.published().get(&key) else { return respond::<GetServiceState>(&None) };
+    let Some(published) = call.app.published().get_own(&key) else {
+        return respond::<GetServiceState>(&None);
+    };
     let snapshot = published.snapshot.clone();
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let state = ServiceContents {

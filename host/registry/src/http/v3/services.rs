@@ -63,7 +63,8 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         MissingMember::merge([causes.missing, view.subscribers.missing(), concerns.missing].concat());
     let rules = call.app.published().check_rules();
     let mut summary = summary::of(&snapshot, call.app.lists.protection(), &rules, &view, &survey);
-    summary.removed = call.app.published().get(&snapshot.key).is_none();
+    summary.removed |= call.app.published().get(&snapshot.key).is_none();
+    let falls_back = !summary.fallback_sites.is_empty();
     let decision = snapshot.decide(&call.app.lists.query("", false));
     let instances =
         decision.instances.iter().map(|decided @ &DecidedInstance { instance, .. }| ServiceInstance {
@@ -74,7 +75,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
             enabled: instance.enabled,
             ephemeral: instance.ephemeral,
             healthy: instance.healthy,
-            effective_healthy: decided.is_effectively_healthy(),
+            effective_healthy: decided.is_effectively_healthy() && !falls_back,
             check: CheckProgress::of(&snapshot, instance, concerns.value.of(instance)),
             metadata: instance.metadata.clone(),
             cause: causes.value.of(instance),

@@ -50,6 +50,12 @@ metrics! { CURRENT:
         "`muster_services_down` by namespace, without zeros; the 1,000 largest";
     SERVICE_DOWN = Gauge "muster_service_down" ["namespace", "group", "service"]
         "Always 1: a service that is down; at most 1,000 services";
+    FALLING_BACK = Gauge "muster_services_falling_back" []
+        "Services whose callers get the instances of other sites; absent while the data is not current";
+    SITE_AGE = Gauge "muster_site_age_seconds" ["site"]
+        "Time since the last listing of another site; after 60 s, it replaces no failing instance";
+    SITE_COPIES = Gauge "muster_site_copies" ["site"]
+        "Instances that are copied from another site";
     PRIMARY_PROBLEM = Gauge "muster_service_primary_problem" ["namespace", "group", "service", "problem"]
         "Always 1: a service with a single primary has a `conflict`, or `no-primary`; at most 1,000 series";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" []

@@ -19,6 +19,7 @@ pub(super) struct HealthTotals {
     down: BTreeSet<ServiceKey>,
     /// The number of those that have failed, by namespace.
     failed: BTreeMap<String, usize>,
+    falling_back: usize,
     primary_problems: BTreeSet<(ServiceKey, &'static str)>,
 }
 
@@ -35,6 +36,7 @@ impl HealthTotals {
             if is_down && states.has_failed(&service) {
                 *totals.failed.entry(service.key.namespace().to_owned()).or_default() += 1;
             }
+            totals.falling_back += usize::from(!service.fallback_sites().is_empty());
             if let Some(primary) = service.primary_status() {
                 let problems =
                     [(!primary.rivals.is_empty(), "conflict"), (!primary.is_working, "no-primary")];
@@ -58,6 +60,7 @@ impl HealthTotals {
         for service in self.down.iter().take(MAX_NAMED_SERVICES) {
             series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
         }
+        scrape.add_single(&all::FALLING_BACK, self.falling_back);
         let mut series = scrape.metric(&all::PRIMARY_PROBLEM);
         for (service, problem) in self.primary_problems.iter().take(MAX_NAMED_SERVICES) {
             series.add(&[service.namespace(), service.group(), service.name(), problem], 1_u8);

@@ -19,6 +19,7 @@ use health::HealthTotals;
 use http::StatusCode;
 use muster_access::AccessControl;
 use muster_api::members::DiskUsage;
+use muster_api::sites::SiteStatus;
 use muster_base::histogram::DurationHistogram;
 use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
@@ -127,6 +128,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         health.write(&mut scrape);
     }
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), naming.check_lateness());
+    write_sites(&mut scrape, &app.collector.sites());
     write_configs(&mut scrape, &app.configs);
     if let Some(migration) = app.configs.index().migration().current() {
         scrape.add_single(&all::MIGRATION_LAG, migration.lag(clock.date()).0 as f64 / 1_000.0);
@@ -304,6 +306,13 @@ fn write_raft(scrape: &mut Scrape, durable: &DurableStatus) {
     scrape.add_if_known(&all::DATA_FILE, *file);
     scrape.add_if_known(&all::DISK_FREE, *free);
     scrape.add_if_known(&all::DISK_SIZE, *total);
+}
+
+fn write_sites(scrape: &mut Scrape, sites: &[SiteStatus]) {
+    let mut ages = scrape.metric(&all::SITE_AGE);
+    sites.iter().for_each(|site| ages.add(&[&site.name], site.age_millis / 1_000));
+    let mut copies = scrape.metric(&all::SITE_COPIES);
+    sites.iter().for_each(|site| copies.add(&[&site.name], site.copies));
 }
 
 fn write_lookup(scrape: &mut Scrape, lookup: &LookupProgress) {

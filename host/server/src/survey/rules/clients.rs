@@ -73,12 +73,18 @@ fn of_state(service: &ServiceSummary) -> Option<Problem> {
         ServiceState::Down => {
             (Code::ServiceDown, "is down: no instance works".to_owned(), explain_advice(service))
         }
+        // It has had no instance here, and the other sites have it.
+        ServiceState::Idle if !service.fallback_sites.is_empty() && service.since.is_none() => return None,
         ServiceState::Idle if service.subscribers > 0 && !health.may_be_empty => (
             Code::ServiceEmpty,
             format!("has subscribers but {lack}"),
             format!("check the name that its subscribers use, or {}", revive()),
         ),
         _ => return None,
+    };
+    let state = match &service.fallback_sites[..] {
+        [] => state,
+        sites => format!("{state}; its calls go to {}", sites.join(", ")),
     };
     Some(service_problem(service, code, &state, &advice))
 }

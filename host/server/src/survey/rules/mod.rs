@@ -8,6 +8,7 @@ mod plugin_files;
 mod plugins;
 mod primaries;
 mod service_text;
+mod sites;
 
 pub(crate) use clients::{of_configs, of_service};
 pub(crate) use group::of_quorum;
@@ -26,6 +27,7 @@ pub(crate) fn of_members(survey: &ClusterSurvey) -> Vec<Problem> {
         problems.extend(member::problems(survey, member));
         problems.extend(differences::problems(survey, member));
         problems.extend(plugin_files::problems(survey, member));
+        problems.extend(sites::problems(member));
     }
     problems.extend(plugin_files::abandoned(survey));
     problems.extend(group::problems(survey));

@@ -11,6 +11,7 @@ use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
+use crate::http::errors::refuse_site_copy;
 use crate::http::forms;
 use crate::http::ops::subscribers::{self, SubscriberQuery};
 use crate::http::params::is_true;
@@ -158,6 +159,9 @@ async fn explain_instance(
         Some(found)
     });
     let found = step.await?;
+    if found.is_none() {
+        refuse_site_copy(app.published(), &query.service, &query.ip, port)?;
+    }
     let found = found.ok_or_else(|| {
         ApiError::not_found(
             codes::INSTANCE_NOT_FOUND,
@@ -232,7 +236,8 @@ async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<ListSe
         connection.as_deref().and_then(|connection| SubscriberInfo::from_connection(connection).labels);
     let info = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent, labels };
     let explained = app.lists.explain(&snapshot, &query, &info).await;
-    Ok(views::list_view(&snapshot, &query, &explained))
+    let selection = views::list_view(snapshot.list_for(&query), &query, &explained);
+    Ok(ListSelection { sites: snapshot.sites_for(&query), ..selection })
 }
 
 async fn fetch_from<T: DeserializeOwned>(

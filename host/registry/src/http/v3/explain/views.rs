@@ -133,6 +133,11 @@ pub(super) fn add_list_state(
     view.unready = decided.is_unready();
     view.effective_healthy = Some(decided.is_effectively_healthy());
     view.list = Some(ListPresence { shown: excluded_by.is_none(), left_out_by: excluded_by.map(step_kind) });
+    if excluded_by.is_none() && snapshot.falls_back(query) {
+        view.spared = false;
+        view.effective_healthy = Some(false);
+        view.list = Some(ListPresence { shown: false, left_out_by: Some(ListStepKind::Sites) });
+    }
 }
 
 pub(super) fn list_view(
@@ -173,6 +178,7 @@ pub(super) fn list_view(
         shown,
         steps,
         instances: instances(snapshot, explanation),
+        sites: Vec::new(),
     }
 }
 

@@ -1,0 +1,49 @@
+//! Shows the copies of other sites' instances, and explains why commands cannot change them.
+
+use crate::node_api::NodeClient;
+use crate::output::{or_dash, rows};
+use crate::{Failure, print_line};
+use muster_api::naming::{format_address, pairs};
+use muster_api::sites::{ListSiteCopies, SiteCopy};
+use muster_base::escape;
+use muster_core::ServiceKey;
+
+/// Returns the request for the copies in a service.
+pub(super) fn in_service(service: &ServiceKey) -> ListSiteCopies {
+    ListSiteCopies {
+        namespace_id: Some(service.namespace().to_owned()),
+        group_name: Some(service.group().to_owned()),
+        service_name: Some(service.name().to_owned()),
+        ..ListSiteCopies::default()
+    }
+}
+
+/// Returns the copies. An older node has none, and the command's own request reports other errors.
+pub(super) async fn fetch(server: &NodeClient, request: &ListSiteCopies) -> Vec<SiteCopy> {
+    server.call(request).await.map(|response| response.data).unwrap_or_default()
+}
+
+/// Returns the refusal of a command, if `request` finds a copy at the address that it names.
+pub(super) async fn refusal(server: &NodeClient, request: &ListSiteCopies) -> Option<Failure> {
+    let SiteCopy { site, instance, .. } = fetch(server, request).await.into_iter().next()?;
+    Some(Failure::failed(escape::line(&format!(
+        "{} is a copy from the site {site}, which decides its health, flag and weight: run this \
+         command there",
+        format_address(&instance.ip, instance.port)
+    ))))
+}
+
+pub(super) fn print(copies: &[SiteCopy]) {
+    let cells = |SiteCopy { site, silent, gets_calls, instance }: &SiteCopy| {
+        vec![
+            format_address(&instance.ip, instance.port),
+            instance.cluster_name.clone(),
+            format!("{site}{}", if *silent { " (silent)" } else { "" }),
+            if *gets_calls { "yes" } else { "no" }.into(),
+            instance.weight.to_string(),
+            or_dash(crate::output::pairs(&pairs(&instance.metadata))),
+        ]
+    };
+    print_line("Copies from other sites:");
+    rows(&["ADDRESS", "CLUSTER", "SITE", "GETS CALLS", "WEIGHT", "METADATA"], copies.iter().map(cells));
+}

@@ -1,0 +1,217 @@
+//! `muster site`: shows and tests the other sites to which callers fall back.
+
+use crate::durations::format_duration;
+use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, count, or_dash, rows};
+use crate::{Failure, exit, print_line, runtime, warn};
+use futures_util::future::join_all;
+use muster_api::import::GetClusterId;
+use muster_api::members::{GetStatus, StatusResponse};
+use muster_api::sites::SiteStatus;
+use muster_api::views::{ListServiceSummaries, ServiceSummary};
+use muster_base::escape;
+use muster_core::ServiceKey;
+use muster_core::naming::ServiceState;
+use muster_core::sites::Listing;
+use muster_settings::plugin_secrets::SecretStore;
+use muster_settings::{Settings, SiteSettings};
+use muster_sites::Source;
+use muster_sites::listing::Decoded;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Maximum number of services that a list names.
+const MAX_NAMED: usize = 20;
+/// The number of hosts to which a test connects.
+const TRIED_HOSTS: usize = 5;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Show what each member has copied from each site, and the services that fall back
+    ///
+    /// AGE is the time since the last listing. After a minute the site is silent, and replaces no failing
+    /// instance.
+    List {
+        #[command(flatten)]
+        server: NodeClient,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Read a site as a node would, and store nothing
+    ///
+    /// Reads each of its URLs, counts what would be copied, and names the services that would fall back at
+    /// once. Then connects to five of the addresses, because private ranges often overlap. Exits with 1 if a
+    /// URL or an address fails, or if the scope has no instance. Run it on a member, before you reload.
+    Test {
+        /// Name of a [[site]] in the settings
+        name: String,
+        /// Settings file. Default: the settings that serve would use
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        #[command(flatten)]
+        server: NodeClient,
+    },
+}
+
+pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
+    runtime()?.block_on(async {
+        match command {
+            Command::List { server, output } => list(server, *output).await,
+            Command::Test { name, config, server } => test(name, config.as_deref(), server).await,
+        }
+    })
+}
+
+fn label(service: &ServiceKey) -> String {
+    escape::line(&format!("{}/{}/{}", service.namespace(), service.group(), service.name())).into_owned()
+}
+
+fn print_some(heading: &str, lines: &[String]) {
+    print_line(heading);
+    lines.iter().take(MAX_NAMED).for_each(|line| print_line(&format!("- {line}")));
+    if lines.len() > MAX_NAMED {
+        print_line(&format!("- and {} more", lines.len() - MAX_NAMED));
+    }
+}
+
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
+    let request = GetStatus { problems: true, brief: true, ..GetStatus::of_cluster() };
+    let StatusResponse::Health(health) = server.call(&request).await?.data else {
+        return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
+    };
+    let mut sites = Vec::new();
+    for report in &health.members {
+        let member = &report.member;
+        match report.read_status() {
+            Ok(Some(status)) if status.sites.is_empty() => warn(format!("{member} has no [[site]]")),
+            Ok(Some(status)) => sites.extend(status.sites.into_iter().map(|site| (member, site))),
+            Ok(None) | Err(_) => warn(format!("{member} has not responded, so its sites are not known")),
+        }
+    }
+    sites.sort_by(|a, b| (&a.1.name, a.0).cmp(&(&b.1.name, b.0)));
+    let mut services = server.call(&ListServiceSummaries::default()).await?.data.services;
+    services.retain(|service| !service.fallback_sites.is_empty());
+    services.sort_by_key(|service| service.health.state != Some(ServiceState::Down));
+    let members: Vec<_> =
+        sites.iter().map(|(member, site)| json!({"member": member, "site": site})).collect();
+    if output.print(&json!({"members": members, "fallingBack": services}))? || sites.is_empty() {
+        return Ok(exit::OK);
+    }
+    let cells = |(member, site): &(&String, SiteStatus)| {
+        let age = format_duration(site.age_millis) + if site.silent { " (silent)" } else { "" };
+        let counts = [site.services, site.copies, site.skipped].map(|number| number.to_string());
+        let error = or_dash(site.error.clone().unwrap_or_default());
+        [site.name.clone(), (*member).clone()].into_iter().chain(counts).chain([age, error]).collect()
+    };
+    rows(&["SITE", "MEMBER", "SERVICES", "COPIES", "SKIPPED", "AGE", "ERROR"], sites.iter().map(cells));
+    let line = |service: &ServiceSummary| {
+        let state = service.health.state.unwrap_or(ServiceState::Unknown).as_str();
+        format!(
+            "{} is {state} here; its calls go to {}",
+            label(&service.name.0),
+            service.fallback_sites.join(", ")
+        )
+    };
+    match &services.iter().map(line).collect::<Vec<_>>()[..] {
+        [] => print_line("\nNo service that you may read falls back."),
+        lines => print_some("\nServices that fall back:", lines),
+    }
+    Ok(exit::OK)
+}
+
+fn find_site(settings: &Settings, name: &str) -> Result<SiteSettings, Failure> {
+    settings.sites.iter().find(|site| site.name == name).cloned().ok_or_else(|| {
+        let names: Vec<_> = settings.sites.iter().map(|site| site.name.as_str()).collect();
+        let known = if names.is_empty() { "none; pass --config".into() } else { names.join(", ") };
+        Failure::usage(format!("the settings have no [[site]] called {name:?}; they have {known}"))
+    })
+}
+
+async fn test(name: &str, config: Option<&Path>, server: &NodeClient) -> Result<u8, Failure> {
+    let settings = Settings::discover(config).map_err(Failure::usage)?;
+    let site = find_site(&settings, name)?;
+    let secrets = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
+    let own_id = server.call(&GetClusterId {}).await.ok().and_then(|identity| identity.data.id);
+    let mut source = Source::new(site.clone(), secrets);
+    let mut is_well = true;
+    let mut first = None;
+    for _ in &site.urls {
+        match source.read(own_id.as_deref()).await {
+            Ok(Decoded { listing, skipped, .. }) => {
+                let copies: usize = listing.services().map(|(_, instances)| instances.len()).sum();
+                let services = count(listing.services().count(), "service");
+                print_line(&format!("{}: {} of {services}", source.url(), count(copies, "instance")));
+                if skipped > 0 {
+                    warn(format!("{skipped} further entries are invalid, and would be skipped"));
+                }
+                first.get_or_insert(listing);
+            }
+            Err(error) => {
+                is_well = false;
+                print_line(&format!("{}: {error}", source.url()));
+            }
+        }
+        source.rotate();
+    }
+    let listing = first.ok_or_else(|| Failure::failed(format!("the site {name} cannot be read")))?;
+    if listing.services().next().is_none() {
+        return Err(Failure::failed(format!("no instance works there in {}", site.scope.names())));
+    }
+    name_immediate_fallbacks(server, &listing).await;
+    is_well &= connect_to_some(&listing).await;
+    Ok(if is_well { exit::OK } else { exit::FAILED })
+}
+
+/// Names the services of `listing` that have no working instance here.
+async fn name_immediate_fallbacks(server: &NodeClient, listing: &Listing) {
+    let services = match server.call(&ListServiceSummaries::default()).await {
+        Ok(list) => list.data.services,
+        Err(failure) => return warn(format!("it is not known which services would fall back: {failure}")),
+    };
+    let here: BTreeMap<_, _> = services.iter().map(|service| (&service.name.0, service)).collect();
+    let reason = |service: &ServiceKey| match here.get(service) {
+        None => Some("does not exist here, or you may not read it".to_owned()),
+        Some(own) if !own.ephemeral || own.primary.is_some() => None,
+        Some(own) => {
+            let falls_back =
+                |state: &_| matches!(state, ServiceState::Down | ServiceState::Idle | ServiceState::Starting);
+            own.health.state.filter(falls_back).map(|state| format!("is {} here", state.as_str()))
+        }
+    };
+    let line = |(service, _)| Some(format!("{} {}", label(service), reason(service)?));
+    let mut lines: Vec<_> = listing.services().filter_map(line).collect();
+    lines.sort();
+    if lines.is_empty() {
+        print_line("\nNo service would fall back now.");
+    } else {
+        print_some("\nServices that would fall back at once:", &lines);
+    }
+}
+
+/// Connects to a few hosts, spread over the sorted addresses. Returns whether all accept.
+async fn connect_to_some(listing: &Listing) -> bool {
+    let instances = listing.services().flat_map(|(_, instances)| instances);
+    let hosts: BTreeMap<_, _> = instances.map(|instance| (instance.ip.as_str(), instance.port)).collect();
+    let step = hosts.len().div_ceil(TRIED_HOSTS).max(1);
+    let attempts = hosts.into_iter().step_by(step).map(|address| async move {
+        let result = tokio::time::timeout(CONNECT_TIMEOUT, muster_client::connect_tcp(address)).await;
+        let failure =
+            result.map_or_else(|_| Some("no response".into()), |result| result.err().map(|e| e.to_string()));
+        (address, failure)
+    });
+    let results = join_all(attempts).await;
+    print_line("\nConnections from this machine:");
+    for ((host, port), failure) in &results {
+        print_line(&escape::line(&format!("- {host}:{port}: {}", failure.as_deref().unwrap_or("accepted"))));
+    }
+    let is_well = results.iter().all(|(_, failure)| failure.is_none());
+    if is_well {
+        print_line("Make sure that these addresses lead to the other site, and not to machines here.");
+    } else {
+        warn("callers here may not reach that site's instances; check the routes and firewalls between them");
+    }
+    is_well
+}

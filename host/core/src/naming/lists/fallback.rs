@@ -1,0 +1,148 @@
+//! Decides when a query gets the copies of other sites instead of the own instances.
+//!
+//! Copies are never mixed with own instances, because that would hide a local outage. So they form a list of
+//! their own, and the states of services, events, drains and Distro do not see them.
+
+use super::instances::InstanceList;
+use super::query::{ClusterFilter, InstanceQuery, Protection};
+use super::snapshot::{ServiceSnapshot, SiteCopies};
+use crate::check_binding::ALLOW_EMPTY_STAMP;
+use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE};
+use crate::instance::Instance;
+use crate::instance_health::Health;
+use std::sync::Arc;
+
+/// The query of a subscriber to all service clusters.
+const ALL_CLUSTERS: InstanceQuery<'static> =
+    InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Off };
+
+/// A copy, and whether a query gets it.
+#[derive(Clone, Copy, Debug)]
+pub struct SiteCopy<'a> {
+    /// Its site.
+    pub site: &'a SiteCopies,
+    /// The instance.
+    pub instance: &'a Arc<Instance>,
+    /// Whether a subscriber to all service clusters gets it, before any filter.
+    pub gets_calls: bool,
+}
+
+/// Returns whether an instance in service keeps callers at this site. Neither a broken plugin nor a wrong
+/// check may move them, so a failure counts only where the check is known to be right.
+fn keeps_callers(instance: &Instance) -> bool {
+    let check = &instance.check;
+    let fails_a_passed_check = || {
+        // Only a check that hides its failures records their revisions.
+        let has_revisions = check.failed.newest().is_some_and(|newest| newest != ALLOW_EMPTY_STAMP);
+        let mut failed = check.failed.iter().chain(check.revision().filter(|_| !has_revisions));
+        failed.any(|revision| check.passed.iter().any(|passed| passed == revision))
+    };
+    match instance.health() {
+        Health::Working | Health::Blind => true,
+        Health::Pending => !check.is_newcomer(),
+        Health::Failing => !check.is_newcomer() && !fails_a_passed_check(),
+        Health::Starting { .. } | Health::Standby | Health::ReportedDown => false,
+    }
+}
+
+impl ServiceSnapshot {
+    /// Returns whether it has copies of other sites.
+    pub fn has_site_copies(&self) -> bool {
+        self.checks.fallback().is_some()
+    }
+
+    /// Returns whether it has own instances, or copies.
+    pub fn has_instances_anywhere(&self) -> bool {
+        !self.instances.is_empty() || self.has_site_copies()
+    }
+
+    /// Returns `false` for a service that is listed only because other sites have it.
+    pub fn exists_here(&self) -> bool {
+        self.checks.fallback().is_none_or(|fallback| fallback.exists_here)
+    }
+
+    /// Returns whether its servers have roles. Another site's primary is no replacement.
+    pub(in crate::naming) fn has_roles(&self) -> bool {
+        let has_role = |one: &Arc<Instance>| {
+            one.check.has_role
+                || [KEY_ROLE, KEY_REJECTED_ROLE].iter().any(|key| one.metadata.get(key).is_some())
+        };
+        self.metadata.as_ref().is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
+            || self.instances.iter().any(has_role)
+    }
+
+    /// Returns the snapshot that answers `query`: this one, or one of copies.
+    pub fn list_for(&self, query: &InstanceQuery<'_>) -> &Self {
+        let Some(fallback) = self.checks.fallback().filter(|_| query.enabled_only) else { return self };
+        let clusters = ClusterFilter::parse(query.clusters);
+        let is_requested = |one: &Arc<Instance>| clusters.contains(&one.cluster);
+        let mut own = self.instances.iter().filter(|one| one.is_in_service() && is_requested(one)).peekable();
+        let has_own = own.peek().is_some();
+        if own.any(|one| keeps_callers(one)) {
+            return self;
+        }
+        let [responding, silent] = fallback.lists.get_or_init(|| self.merge_copies(&fallback.sites));
+        // A cut between the sites often causes both the silence and the failures here.
+        let mut lists = responding.iter().chain(silent.iter().filter(|_| !has_own));
+        lists.find(|list| list.instances.iter().any(is_requested)).map_or(self, |list| list)
+    }
+
+    /// Returns whether `query` gets copies.
+    pub fn falls_back(&self, query: &InstanceQuery<'_>) -> bool {
+        !std::ptr::eq(self.list_for(query), self)
+    }
+
+    fn is_hidden(&self, copy: &Instance) -> bool {
+        self.instances.has_address(&copy.ip, copy.port)
+    }
+
+    fn merge_copies(&self, sites: &[SiteCopies]) -> [Option<Arc<Self>>; 2] {
+        if self.has_roles() {
+            return [None, None];
+        }
+        [false, true].map(|is_silent| {
+            let lists: Vec<_> = sites.iter().filter(|site| site.is_silent == is_silent).collect();
+            let instances = match lists[..] {
+                [] => return None,
+                [only] if self.instances.is_empty() => only.instances.clone(),
+                _ => {
+                    let all = lists.iter().flat_map(|site| &site.instances);
+                    InstanceList::deduplicate(all.filter(|copy| !self.is_hidden(copy)).cloned().collect()).0
+                }
+            };
+            Some(Arc::new(Self { instances, ..Self::empty(self.key.clone(), self.revision) }))
+        })
+    }
+
+    /// Returns the copies that no own instance hides, by site and address.
+    pub fn site_copies(&self) -> impl Iterator<Item = SiteCopy<'_>> {
+        let list = self.list_for(&ALL_CLUSTERS);
+        let sites = self.checks.fallback().into_iter().flat_map(|fallback| &*fallback.sites);
+        sites.flat_map(move |site| {
+            site.instances.iter().filter(move |copy| !self.is_hidden(copy)).map(move |instance| {
+                let listed = list.instances.get(instance.sort_key());
+                SiteCopy { site, instance, gets_calls: listed.is_some_and(|one| Arc::ptr_eq(one, instance)) }
+            })
+        })
+    }
+
+    /// Returns the names of the sites that take the calls of `query`.
+    pub fn sites_for(&self, query: &InstanceQuery<'_>) -> Vec<String> {
+        let Some(fallback) = self.checks.fallback().filter(|_| self.falls_back(query)) else {
+            return Vec::new();
+        };
+        let list = self.list_for(query);
+        let clusters = ClusterFilter::parse(query.clusters);
+        let gets_calls = |copy: &Arc<Instance>| {
+            clusters.contains(&copy.cluster)
+                && list.instances.get(copy.sort_key()).is_some_and(|one| Arc::ptr_eq(one, copy))
+        };
+        let sites = fallback.sites.iter().filter(|site| site.instances.iter().any(gets_calls));
+        sites.map(|site| site.site.to_string()).collect()
+    }
+
+    /// Like [`Self::sites_for`], for a subscriber to all service clusters.
+    pub fn fallback_sites(&self) -> Vec<String> {
+        self.sites_for(&ALL_CLUSTERS)
+    }
+}
