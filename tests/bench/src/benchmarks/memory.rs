@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-const INSTANCES_PER_SERVICE: usize = 100;
+pub(super) const INSTANCES_PER_SERVICE: usize = 100;
 const CONTENT_BYTES: usize = 2_000;
 /// A node returns freed memory to the system within this time.
 const PURGE_DELAY: Duration = Duration::from_secs(3);
@@ -32,14 +32,24 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 }
 
 async fn instances(context: &mut Context, item: &str, per_service: usize) -> anyhow::Result<()> {
-    let (count, dir, metadata) = (context.size(100_000, 2_000), temp_dir()?, lasting_metadata("1.4.2"));
+    let (count, dir) = (context.size(100_000, 2_000), temp_dir()?);
     let node = context.nodes.start(&dir, "")?;
     let before = settled_heap(context, &node).await?;
-    let register = |i| requests::register(&format!("orders-{}", i / per_service), i, 1, &metadata);
-    Load::new(&node, Protocol::Http, 32, (0..count).map(register).collect(), "ok").send_all().await?;
+    register_instances(&node, count, per_service).await?;
     let after = settled_heap(context, &node).await?;
     Metrics::scrape(&node).await?.ensure("muster_instances", count)?;
     report(context, item, count, before, after)
+}
+
+/// Registers ephemeral instances that need no heartbeats.
+pub(super) async fn register_instances(
+    node: &Server,
+    count: usize,
+    per_service: usize,
+) -> anyhow::Result<()> {
+    let metadata = lasting_metadata("1.4.2");
+    let register = |i| requests::register(&format!("orders-{}", i / per_service), i, 1, &metadata);
+    Load::new(node, Protocol::Http, 32, (0..count).map(register).collect(), "ok").send_all().await.map(drop)
 }
 
 async fn connections(context: &mut Context) -> anyhow::Result<()> {
@@ -93,7 +103,7 @@ async fn configurations(context: &mut Context) -> anyhow::Result<()> {
 }
 
 /// Returns the heap size once two samples in a row differ by less than 0.5 %, or else the last sample.
-async fn settled_heap(context: &Context, node: &Server) -> anyhow::Result<u64> {
+pub(super) async fn settled_heap(context: &Context, node: &Server) -> anyhow::Result<u64> {
     sleep(context.size(PURGE_DELAY, Duration::ZERO)).await;
     let mut heap = node.process.heap()?;
     for _ in 0..context.size(MAX_SAMPLES, 1) {

@@ -13,6 +13,7 @@ mod options;
 mod outage;
 mod publish;
 mod scale;
+mod sites;
 mod targets;
 mod throttled;
 
@@ -48,6 +49,8 @@ pub(crate) enum Benchmark {
     Memory,
     /// Three members with a million instances
     Scale,
+    /// Failover to another site, and the cost of its copies
+    Sites,
     /// Lateness of checks with many targets
     Targets,
     /// Checks on a node with a tenth of a core
@@ -74,13 +77,16 @@ impl Benchmark {
             Self::Http | Self::Notify | Self::Memory => &[Peer::RNacos],
             Self::Publish => &[Peer::RNacos, Peer::Etcd],
             Self::Replicated => &[Peer::Etcd],
-            Self::Checks | Self::Scale | Self::Targets | Self::Throttled | Self::Lists => &[],
+            Self::Checks | Self::Scale | Self::Sites | Self::Targets | Self::Throttled | Self::Lists => &[],
         }
     }
 
     /// Returns whether it ignores `--rounds`.
     pub(crate) fn runs_once(self) -> bool {
-        matches!(self, Self::Company | Self::Outage | Self::Memory | Self::Scale | Self::Throttled)
+        matches!(
+            self,
+            Self::Company | Self::Outage | Self::Memory | Self::Scale | Self::Sites | Self::Throttled
+        )
     }
 
     /// Builds what it needs besides the node.
@@ -106,6 +112,7 @@ impl Benchmark {
             Self::Consul => Runtime::new()?.block_on(consul::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
             Self::Scale => Runtime::new()?.block_on(scale::run(context)),
+            Self::Sites => Runtime::new()?.block_on(sites::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
             Self::Throttled => Runtime::new()?.block_on(throttled::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
