@@ -162,10 +162,22 @@ async fn blame_site(instance: &InstanceArgs, failure: Failure) -> Failure {
 pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<ServiceContents, Failure> {
     let state = client.state_with_concerns().await?;
     if state.is_none()
-        && let Some(state) = super::retire::removed(client).await?.and_then(|removed| removed.health.state)
+        && let Some(absent) = super::retire::removed(client).await?
+        && let Some(state) = absent.health.state
     {
+        let calls = match &absent.fallback_sites[..] {
+            [] => String::new(),
+            sites => format!("; its calls go to {}", sites.join(", ")),
+        };
+        if super::retire::is_only_elsewhere(&absent) {
+            return Err(Failure::failed(format!(
+                "service {} has no instances here{calls}. See `muster instance list {}`",
+                client.label(),
+                client.arguments()
+            )));
+        }
         return Err(Failure::failed(format!(
-            "service {} is {}: it has no instances, and was removed. Start its providers, or run \
+            "service {} is {}: it has no instances, and was removed{calls}. Start its providers, or run \
              `muster service retire {}`",
             client.label(),
             state.as_str(),

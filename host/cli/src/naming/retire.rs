@@ -19,7 +19,7 @@ pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure
     let exists = current.is_some();
     if !exists {
         // A service of another kind would refuse its providers.
-        let former = removed(&client).await?;
+        let former = removed(&client).await?.filter(|former| !is_only_elsewhere(former));
         current = former.map(|former| ServiceContents { ephemeral: former.ephemeral, ..Default::default() });
     }
     let mut state = client.existing(current)?;
@@ -45,7 +45,12 @@ pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure
     Ok(())
 }
 
-/// Returns a service that no longer exists, if the node still shows it.
+/// Returns whether a service that [`removed`] has found is shown only because other sites have it.
+pub(super) const fn is_only_elsewhere(service: &ServiceSummary) -> bool {
+    !service.removed && !service.fallback_sites.is_empty()
+}
+
+/// Returns a service that does not exist here, if the node shows it all the same.
 pub(super) async fn removed(client: &ServiceClient<'_>) -> Result<Option<ServiceSummary>, Failure> {
     match client.server.call(&GetServiceDetail { service: client.service() }).await {
         Ok(detail) => Ok(Some(detail.data.service)),

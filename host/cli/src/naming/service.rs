@@ -2,6 +2,7 @@
 
 use super::check_text::{self, settings_text};
 use super::{dry_run, primary, retire, service_check, service_list, watch};
+use super::site_copies;
 use crate::columns::table;
 use crate::explain::check_source;
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
@@ -190,6 +191,11 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
     rows(&["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
     print_line("");
     super::instance::print_table(&state.instances);
+    let copies = site_copies::fetch(client.server, &site_copies::in_service(&client.key)).await;
+    if copies.iter().any(|copy| copy.gets_calls) {
+        print_line("");
+        site_copies::print(&copies);
+    }
     let is_chosen =
         |check: &&EffectiveCheck| check.source.kind != CheckSourceKind::Default && check.kind() != NO_CHECKER;
     for EffectiveCheck { cluster_name, .. } in state.checks.iter().filter(is_chosen) {
