@@ -7,4 +7,5 @@ mod id_tokens;
 mod manifests;
 mod payload;
 mod requests;
+mod sites;
 mod stream;

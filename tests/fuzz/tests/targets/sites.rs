@@ -1,0 +1,79 @@
+//! Fuzzes the reader of another site's listings, which also reads the saved copies.
+
+use muster_core::scope::{Names, Scope};
+use muster_core::sites::{Listing, Site};
+use muster_core::{Instance, Millis};
+use muster_fuzz::inputs::for_each_input;
+use muster_fuzz::mutation::{Mutation, apply};
+use muster_sites::listing::{DecodeError, decode, encode};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const RESPONSE: &[u8] = br#"{"code":0,"message":"success","data":{"clusterId":"9f","run":"7","revision":9,
+"delta":false,"complete":true,"services":[
+{"namespaceId":"prod","groupName":"G","serviceName":"pay-a","instances":[
+{"ip":"127.0.0.1","port":80,"clusterName":"a","weight":1.5,"metadata":{"version":"2"},"instanceId":"one"},
+{"ip":"::1","port":81,"clusterName":"b","weight":1,"metadata":{}}]},
+{"namespaceId":"prod","groupName":"G","serviceName":"pay-b","instances":[
+{"ip":"pay.example","port":80,"clusterName":"a","weight":100,"metadata":{}}]},
+{"namespaceId":"prod","groupName":"G","serviceName":"mail","instances":[
+{"ip":"127.0.0.2","port":25,"clusterName":"a","weight":1,"metadata":{}}]}]}}"#;
+
+fn scope() -> Scope {
+    Scope { namespace: Names::patterns(["prod"]), service: Names::patterns(["pay-*"]), ..Scope::default() }
+}
+
+fn copies(listing: &Listing) -> BTreeMap<String, Vec<Arc<Instance>>> {
+    let services = listing.services();
+    services.map(|(key, list)| (key.as_grouped().to_string(), list.iter().cloned().collect())).collect()
+}
+
+/// Checks a body, and returns its number of copies if it is a listing.
+fn check(body: &[u8]) -> Option<usize> {
+    let scope = scope();
+    let listing = decode(body, &scope).ok()?.listing;
+    for (service, instances) in listing.services() {
+        assert!(scope.covers_service(service), "{service:?}");
+        for copy in instances {
+            assert!(!copy.ip.is_empty() && !copy.ip.contains(char::is_control), "{copy:?}");
+            assert!(copy.weight > 0.0 && copy.weight.is_finite(), "{copy:?}");
+        }
+    }
+    let mut site = Site::default();
+    site.apply(Millis(0), decode(RESPONSE, &scope).unwrap().listing).unwrap();
+    site.apply(Millis(1), listing.clone()).unwrap();
+    let expected = copies(&site.listing());
+    assert_eq!(site.counts(), (expected.len(), expected.values().map(Vec::len).sum()));
+    let restored = decode(&saved(&site.listing()), &scope).unwrap();
+    assert_eq!((copies(&restored.listing), restored.skipped), (expected, 0));
+    Some(listing.services().map(|(_, instances)| instances.len()).sum())
+}
+
+fn saved(listing: &Listing) -> Vec<u8> {
+    let mut file = Vec::new();
+    encode(listing, &mut file).unwrap();
+    file
+}
+
+#[test]
+fn mutated_listings_and_files_give_only_valid_copies_that_survive_a_restart() {
+    let file = saved(&decode(RESPONSE, &scope()).unwrap().listing);
+    assert_eq!([check(RESPONSE), check(&file)], [Some(3); 2]);
+    for_each_input::<(Vec<Mutation>, Vec<u8>)>(|(edits, bytes)| {
+        check(bytes);
+        for seed in [RESPONSE, &file] {
+            check(&apply(seed, edits));
+            // Few texts are still JSON after many edits.
+            for edit in edits.chunks(1) {
+                check(&apply(seed, edit));
+            }
+        }
+    });
+}
+
+#[test]
+fn listing_that_is_cut_anywhere_is_truncated() {
+    for length in 1..RESPONSE.len() {
+        assert_eq!(decode(&RESPONSE[..length], &scope()).unwrap_err(), DecodeError::Truncated, "{length}");
+    }
+}
