@@ -35,6 +35,7 @@ pub mod recipes;
 pub mod redis;
 pub mod requests;
 pub mod secrets;
+pub mod sites;
 pub mod sse;
 pub mod target;
 pub mod tls;

@@ -47,6 +47,7 @@ mod secrets;
 mod seeds;
 mod service_states;
 mod short_lists;
+mod sites;
 mod snapshots;
 mod sole_voters;
 mod stale;

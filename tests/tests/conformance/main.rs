@@ -79,6 +79,8 @@ mod script_recipes;
 mod script_warnings;
 mod service;
 mod sessions;
+mod site_faults;
+mod sites;
 mod targets;
 mod transcripts;
 mod udp;

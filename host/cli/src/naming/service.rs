@@ -1,8 +1,8 @@
 //! `muster service`: manages services.
 
 use super::check_text::{self, settings_text};
-use super::{dry_run, primary, retire, service_check, service_list, watch};
 use super::site_copies;
+use super::{dry_run, primary, retire, service_check, service_list, watch};
 use crate::columns::table;
 use crate::explain::check_source;
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
