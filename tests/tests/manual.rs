@@ -82,6 +82,7 @@ task_pages! {
     script_checks: "host/docs/operations/script-checks.md",
     security: "host/docs/operations/security.md",
     service_discovery: "host/docs/applications/service-discovery.md",
+    sites: "host/docs/operations/sites.md",
     troubleshooting: "host/docs/operations/troubleshooting.md",
     tutorial: "sdk/docs/tutorial.md" prints ["/team/ping:1.0@sha256:"],
 }
@@ -156,6 +157,7 @@ fn settings_examples_are_valid() {
     for secret in ["oidc.secret", "ldap.secret"] {
         files.write(secret, "a provider's secret");
     }
+    files.write("east.key", "an API key");
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
     files.write("config.key", "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=");
     files.write("probe.password", "a probe's password");

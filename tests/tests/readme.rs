@@ -74,3 +74,8 @@ fn standalone_example_works() {
 fn three_nodes_example_works() {
     run_page("examples/three-nodes/README.md");
 }
+
+#[test]
+fn two_sites_example_works() {
+    run_page("examples/two-sites/README.md");
+}

@@ -62,6 +62,9 @@ impl Session {
         if self.setup == "cluster" {
             copy_three_nodes(directory.path(), &ports);
         }
+        if self.setup == "sites" {
+            copy_two_sites(&directory.path().join("example"), &ports);
+        }
         self.run_script(directory.path(), |text| ports.apply(text))
     }
 
@@ -200,6 +203,15 @@ fn start_server(step: &str, directory: &Path, ports: &mut PortMap) -> Option<Box
 fn copy_three_nodes(to: &Path, ports: &PortMap) {
     for file in ["cluster.conf", "node-1.toml", "node-2.toml", "node-3.toml"] {
         let text = fs::read_to_string(root().join("examples/three-nodes").join(file)).expect("the example");
+        fs::write(to.join(file), ports.apply(&text)).expect("written");
+    }
+}
+
+/// Copies the example. For the same reason, the setup makes the executable copies of its scripts.
+fn copy_two_sites(to: &Path, ports: &PortMap) {
+    fs::create_dir(to).expect("created");
+    for file in ["call", "east.toml", "payments.py", "run", "west.toml"] {
+        let text = fs::read_to_string(root().join("examples/two-sites").join(file)).expect("the example");
         fs::write(to.join(file), ports.apply(&text)).expect("written");
     }
 }

@@ -8,6 +8,8 @@ SESSION=$PWD
 clean_up() {
     local status=$?
     set +ex
+    # This job has to stop its own processes.
+    [ -z "${SITES-}" ] || { kill "$SITES" && wait "$SITES"; }
     # shellcheck disable=SC2046 # one argument per process
     kill -9 $(jobs -p) 2> /dev/null
     [ $status = 0 ] || tail -n 30 "$SESSION"/*.log "$SESSION"/data/*.log "$PRINTED"/*.log 2> /dev/null
@@ -76,6 +78,14 @@ setup_cluster() {
         await curl -fs http://127.0.0.1:$port/nacos/actuator/health/readiness
     done
     await muster status
+}
+
+# A running copy of examples/two-sites is the working directory.
+setup_sites() {
+    install example/* .
+    ./run > run.log 2>&1 &
+    SITES=$!
+    await grep 'Both sites are ready' run.log
 }
 
 # The data directory of a running examples/production is the working directory, and the tour's first line has run.
