@@ -12,6 +12,12 @@ MONITORS = f"/apis/monitoring.coreos.com/v1/namespaces/{NAMESPACE}/servicemonito
 BUDGETS = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets"
 
 
+def site(index: int, url: str) -> str:
+    """Returns the required values of a site."""
+    values = ["name=east-1", f"urls={{{url}}}", "namespace=public", "service=pay*"]
+    return ",".join(f"sites[{index}].{value}" for value in values)
+
+
 def settings_maps(api: ApiServer, release: str) -> list[str]:
     items = api.call("GET", f"{CORE}/configmaps?labelSelector=app.kubernetes.io/instance%3D{release}")["items"]
     return [item["metadata"]["name"] for item in items if item.get("immutable")]
@@ -30,6 +36,9 @@ class Values(unittest.TestCase):
             "service.type=NodePort": "set service.nodePort",
             "metrics.serviceMonitor.enabled=true": "tokenSecret",
             "dns.enabled=true": "set dns.namespaces",
+            "sites[0].name=east,sites[0].urls={https://east},sites[0].namespace=prod": "service",
+            f"{site(0, 'http://east')},sites[0].tokenSecret=key": "unencrypted",
+            f"{site(0, 'https://east')},{site(1, 'https://west')}": "its own name",
             "maintenance.args={restore}": "member",
             "replicaCount=2,persistence.enabled=false": "lose their quorum",
         }.items():
@@ -140,6 +149,22 @@ class Installed(unittest.TestCase):
         during = dict.fromkeys(["without-1", "without-2"], "during the scale-down")
         for name, content in {"before": "three members", **during, "after": "one member"}.items():
             self.assertEqual(pods[2].run("muster", "config", "get", name).strip(), content)
+
+    def test_a_release_reads_another_as_a_site(self):
+        east, west = Release(self.api, "east"), Release(self.api, "west")
+        self.addCleanup(lambda: [pod.stop() for release in (east, west) for pod in release.pods.values()])
+        run(*east.helm_upgrade("replicaCount=1"))
+        east.reconcile()
+        key = east.pods[0].run("muster", "access", "key", "add", "west", "--allow", "public:*:naming/pay*=r")
+        # The node also loads the CA for http://, and would fail without it.
+        files = {"token": key, "ca.crt": self.api.certificate.read_text()}
+        self.api.call("POST", f"{CORE}/secrets", {"metadata": {"name": "of-east"}, "stringData": files})
+        options = "sites[0].tokenSecret=of-east,sites[0].caSecret=of-east,sites[0].insecure=true"
+        run(*west.helm_upgrade("replicaCount=1", "settings=log.level = 'info'", site(0, east.pods[0].url), options))
+        west.reconcile()
+        east.pods[0].run("muster", "instance", "register", "payments", "127.0.0.5:8080", "--ephemeral")
+        pod = west.pods[0]
+        eventually(lambda: "its calls go to east-1" in pod.run("muster", "site", "list"), pod.log)
 
     def test_a_pod_keeps_its_settings_until_it_is_replaced(self):
         release = Release(self.api, "typo")

@@ -28,6 +28,17 @@ existingSecret: ""
 # access.bootstrap-password and [cluster] through the environment, which takes precedence. Keep the default ports.
 settings: ""
 
+# Other clusters, to which callers fall back. Each becomes a [[site]] in muster.toml; see host/docs/operations/sites.md.
+#   - name: east
+#     urls: [https://east-1:8848/nacos, https://east-2:8848/nacos]   # its members, not a load balancer
+#     namespace: prod
+#     service: pay-*
+#     group: "*"                 # optional, like the rest
+#     tokenSecret: muster-east   # a Secret whose key `token` is an API key of that site
+#     caSecret: muster-east      # a Secret whose key `ca.crt` has that site's CA
+#     insecure: false            # allows a token with http://
+sites: []
+
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []

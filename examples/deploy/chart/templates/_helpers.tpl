@@ -35,9 +35,27 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* The content of muster.toml. These JSON values are also TOML. */}}
+{{- define "muster.settings" -}}
+{{ .Values.settings }}
+{{- range .Values.sites }}
+
+[[site]]
+{{- range $key, $value := pick . "name" "urls" "namespace" "group" "service" "insecure" }}
+{{ $key }} = {{ toJson $value }}
+{{- end }}
+{{- if .tokenSecret }}
+token = "secret:site-{{ .name }}"
+{{- end }}
+{{- if .caSecret }}
+tls-ca = "/run/secrets/site-{{ .name }}-ca/ca.crt"
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Other settings get another ConfigMap, so that they reach only the pods that start with them. */}}
 {{- define "muster.settingsName" -}}
-{{ include "muster.fullname" . }}-settings-{{ sha256sum .Values.settings | trunc 10 }}
+{{ include "muster.fullname" . }}-settings-{{ include "muster.settings" . | sha256sum | trunc 10 }}
 {{- end }}
 
 {{- define "muster.secretName" -}}

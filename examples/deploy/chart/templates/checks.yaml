@@ -22,6 +22,18 @@
 {{- fail "set metrics.serviceMonitor.tokenSecret to a Secret whose key `token` is the output of: muster access key add prometheus --allow 'node/*=r'" }}
 {{- end }}
 {{- end }}
+{{- $siteNames := list }}
+{{- range $site := .Values.sites }}
+{{- if has .name $siteNames }}
+{{- fail (printf "two sites are called %s: give each its own name" .name) }}
+{{- end }}
+{{- $siteNames = append $siteNames .name }}
+{{- range .urls }}
+{{- if and (hasPrefix "http://" .) $site.tokenSecret (not $site.insecure) }}
+{{- fail (printf "the site %s would get its token unencrypted: use https://, or set its insecure=true" $site.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if and (eq $count 2) (not .Values.persistence.enabled) }}
 {{- fail "two members without persistence lose their quorum for good when one pod is replaced: run one or three" }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $name := include "muster.fullname" . }}
-{{- $settings := dict (include "muster.settingsName" .) .Values.settings }}
+{{- $settings := dict (include "muster.settingsName" .) (include "muster.settings" .) }}
 {{- $shared := .Values.settings }}
 
 {{- /* The settings of existing pods stay in the release, so that those pods can restart and reload the member list. */}}

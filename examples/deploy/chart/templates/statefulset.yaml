@@ -83,6 +83,11 @@ spec:
             - {name: MUSTER_DNS__NAMESPACES, value: {{ join "," . | quote }}}
             {{- end }}
             {{- end }}
+            {{- range .Values.sites }}
+            {{- if .tokenSecret }}
+            - {name: MUSTER_SECRETS__SITE_{{ .name | upper | replace "-" "_" }}__FILE, value: /run/secrets/site-{{ .name }}-token/token}
+            {{- end }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -114,6 +119,14 @@ spec:
             - {name: data, mountPath: /var/lib/muster}
             - {name: settings, mountPath: /etc/muster, readOnly: true}
             - {name: secrets, mountPath: /run/secrets/muster, readOnly: true}
+            {{- range .Values.sites }}
+            {{- if .tokenSecret }}
+            - {name: site-{{ .name }}-token, mountPath: /run/secrets/site-{{ .name }}-token, readOnly: true}
+            {{- end }}
+            {{- if .caSecret }}
+            - {name: site-{{ .name }}-ca, mountPath: /run/secrets/site-{{ .name }}-ca, readOnly: true}
+            {{- end }}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -129,6 +142,16 @@ spec:
           secret:
             secretName: {{ include "muster.secretName" . }}
             defaultMode: 288 # 0440
+        {{- range .Values.sites }}
+        {{- if .tokenSecret }}
+        - name: site-{{ .name }}-token
+          secret: {secretName: {{ quote .tokenSecret }}, items: [{key: token, path: token}], defaultMode: 288}
+        {{- end }}
+        {{- if .caSecret }}
+        - name: site-{{ .name }}-ca
+          secret: {secretName: {{ quote .caSecret }}, items: [{key: ca.crt, path: ca.crt}], defaultMode: 288}
+        {{- end }}
+        {{- end }}
         {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
         {{- end }}
