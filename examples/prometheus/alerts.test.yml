@@ -641,3 +641,22 @@ tests:
     alert_rule_test:
       - {eval_time: 30s, alertname: MusterPrimaryConflict, exp_alerts: []}
       - {eval_time: 75s, alertname: MusterNoPrimary, exp_alerts: []}
+
+  - name: one member cannot read a site for two minutes
+    interval: 30s
+    input_series:
+      - series: muster_site_age_seconds{instance="a", site="east"}
+        values: 0 30 60 90 120 0
+      - series: muster_site_age_seconds{instance="b", site="east"}
+        values: 0 1 12 0 1 0
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MusterSiteSilent, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MusterSiteSilent
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, site: east}
+            exp_annotations:
+              summary: a has not read the site east for 2m 0s
+              runbook: operations/sites.html#when-a-site-is-silent
+              description: Callers no longer move there when their instances fail here. Run `muster site list` for the cause.
+      - {eval_time: 3m, alertname: MusterSiteSilent, exp_alerts: []}

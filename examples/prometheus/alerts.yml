@@ -254,6 +254,15 @@ groups:
           runbook: operations/migrating-from-nacos.html#resolve-a-conflict
           description: Run `muster migration status`.
 
+      # Each member reads a site by itself. The age grows only while it fails, so this needs no `for`.
+      - alert: MusterSiteSilent
+        expr: muster_site_age_seconds > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not read the site {{ $labels.site }} for {{ $value | humanizeDuration }}"
+          runbook: operations/sites.html#when-a-site-is-silent
+          description: Callers no longer move there when their instances fail here. Run `muster site list` for the cause.
+
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5
         for: 5m
