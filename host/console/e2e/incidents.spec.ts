@@ -1,11 +1,14 @@
 // Each test has its own cluster or node, because the overview describes everything on it.
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { promisify } from 'node:util';
 import type { Page } from '@playwright/test';
 import { runDemo } from './support/demo';
 import { expect, expectAccessible, row, screenshot, test } from './support/fixtures';
 import { startNode } from './support/node';
+import { MUSTER } from './support/processes';
 
 test.use({ user: null });
 
@@ -193,6 +196,80 @@ test('a conflict of primaries names the recorded server, the other one and the c
   await page.getByRole('button', { name: 'English' }).click();
   await expect(main).toContainText(`可写但未被记录：127.0.0.1:${first.port}`);
   await screenshot(page, 'primary-conflict-overview-zh');
+});
+
+test('the overview and the service page name the site that takes the calls', async ({ page }) => {
+  let status = 200;
+  const server = createServer((_, response) => response.writeHead(status).end());
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const east = await startNode();
+  const sites = [
+    `{ name = "east", urls = ["${east.url}"], namespace = "public", service = "*" }`,
+    `{ name = "north", urls = ["${east.url}old"], namespace = "public", service = "*" }`,
+    `{ name = "south", urls = ["${east.url}"], namespace = "unused", service = "*" }`,
+  ];
+  const west = await startNode([`site = [${sites}]`]);
+  stops.push(
+    () => server.close(),
+    () => page.goto('about:blank').finally(() => Promise.all([west.stop(), east.stop()])),
+  );
+  const metadata = 'preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000';
+  for (const [node, serviceName, ip] of [
+    [east, 'payments', '127.9.0.1'],
+    [east, 'refunds', '127.9.0.2'],
+    [west, 'payments', '127.0.0.1'],
+  ] as const) {
+    const form = { serviceName, ip, port, metadata };
+    await expect(await page.request.post(`${node.url}v3/admin/ns/instance`, { form })).toBeOK();
+  }
+  const muster = (...args: string[]): Promise<unknown> => promisify(execFile)(MUSTER, [...args, '--server', west.url]);
+  await muster('check', 'bind', 'HTTP', 'path=/', '--interval=1s', '--timeout=10s');
+  await muster('instance', 'wait', 'payments', `127.0.0.1:${port}`);
+  const main = page.getByRole('main');
+  const copy = page
+    .getByRole('table', { name: /Copies from other sites|来自其他站点的副本/ })
+    .getByRole('row')
+    .last();
+  const service = (name: string): string => `${west.url}#/services/detail?ns=public&group=DEFAULT_GROUP&name=${name}`;
+
+  await page.goto(service('payments'));
+  await expect(copy).toContainText(/127.9.0.1.*eastNo/);
+  await expect(main).not.toContainText('Calls go to');
+  status = 503;
+  await expect(main).toContainText(/Calls go to the site east.*No instance works here/);
+  await expect(copy).toContainText(/127.9.0.1.*eastYes/);
+  await expect(row(page, `127.0.0.1:${port}`)).toContainText(/Unhealthy.*Another site.*503/);
+  await expectAccessible(page);
+  await saveBothSizes(page, 'sites-service');
+  await row(page, `127.0.0.1:${port}`).getByRole('link').click();
+  await expect(page.getByText('They get the instances of another site instead.')).toBeVisible();
+
+  await page.goto(service('refunds'));
+  await expect(main).toContainText(/Calls go to the site east.*This site has no instance of the service/);
+  await expect(page.locator('.notice.warning')).toHaveCount(0);
+  await saveBothSizes(page, 'sites-elsewhere');
+  await page.goto(`${west.url}#/services?ns=public`);
+  await expect(row(page, 'Calls go to the site east')).toHaveText([/payments.*Down/, /refunds.*Idle/]);
+  await saveBothSizes(page, 'sites-services');
+
+  await page.goto(`${west.url}#/`);
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText('payments is down');
+  await expect(page.locator('.incident')).toContainText('FailoverCalls go to the site east');
+  await expect(main).toContainText(/cannot read another site.*the site north/);
+  await expect(main).toContainText(/finds no instances at another site.*the site south/);
+  await saveBothSizes(page, 'sites-overview');
+  await page.getByRole('button', { name: 'English' }).click();
+  await expect(page.locator('.incident')).toContainText('调用已转到站点 east');
+  await expect(main).toContainText('无法读取其他站点');
+  await saveBothSizes(page, 'sites-overview-zh');
+  await page.goto(service('payments'));
+  await expect(main).toContainText('调用已转到站点 east');
+  await saveBothSizes(page, 'sites-service-zh');
+
+  status = 200;
+  await expect(main).not.toContainText('调用已转到');
+  await expect(copy).toContainText('east否');
 });
 
 test('blind checks, warnings and flapping are named although no instance is unhealthy', async ({ page }) => {

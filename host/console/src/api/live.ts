@@ -9,7 +9,7 @@ export const disconnectedSince: Store<number | undefined> = createStore<number |
 
 const EVERYTHING = /./;
 const NAMING =
-  /\/(services|service-state|address|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
+  /\/(services|service-state|sites|address|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
 const CONFIGS = /\/(cs\/|config|explain\/(config|listener)|namespace|overview|events\/recent|audit)/;
 const PLUGINS = /\/(plugins|overview|events\/recent|audit)/;
 const ROUTES_BY_TOPIC: Record<string, RegExp> = {

@@ -113,6 +113,14 @@ export const namedProblems = {
     (n) => `The member lookup fails on ${n}`,
     (n) => `${n} 的节点发现失败`,
   ),
+  'site-silent': sentence(
+    (n) => `${n} cannot read another site`,
+    (n) => `${n} 无法读取其他站点`,
+  ),
+  'site-empty': sentence(
+    (n) => `${n} finds no instances at another site, or skips some`,
+    (n) => `${n} 在其他站点没有找到实例，或跳过了部分实例`,
+  ),
   'member-stale': sentence(
     (n) => `${n} is stuck with old data`,
     (n) => `${n} 的数据已过时且停止同步`,

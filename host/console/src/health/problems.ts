@@ -5,7 +5,7 @@ import { href } from '../lib/router';
 import type { Tone } from '../ui/tone';
 import { primaryText, recordText, writersText } from './primary';
 import { namedProblems, problems } from './problemText';
-import { concernText, failureText, lacksInstances, serviceCommand } from './services';
+import { concernText, failureText, fallbackText, lacksInstances, serviceCommand } from './services';
 import { health } from './text';
 
 export interface Described {
@@ -57,7 +57,7 @@ export function describeProblem(problem: Schemas['Problem']): Described {
       title: titles[problem.code],
       tone,
       href: serviceHref(serviceOf(problem.service)),
-      detail: serviceDetail(problem.code, problem.service),
+      detail: dotted(fallbackText(problem.service), serviceDetail(problem.code, problem.service)),
     };
   }
   if ('quorum' in problem) return { title: problems.noQuorum(since), tone, href: href('members') };

@@ -47,11 +47,21 @@ function hasWarning(service: Service): boolean {
   );
 }
 
+/** Says which sites take the calls of a service. Returns an empty text if it does not fall back. */
+export function fallbackText({ fallbackSites }: Pick<Service, 'fallbackSites'>): string {
+  return fallbackSites?.length ? health.callsGoTo(fallbackSites) : '';
+}
+
+/** Returns whether a service has had no instance here, and other sites have it. */
+export function isOnlyElsewhere({ state, since, fallbackSites }: Service): boolean {
+  return state === 'idle' && !since && !!fallbackSites?.length;
+}
+
 /** Returns the state that the node reports. A state of a later release is unknown. */
 export function serviceState(service: Service): ServiceState {
   const state = service.state ?? STATE_OF_STATUS[service.status];
   if (state === 'working') return service.concerns?.[0]?.kind ?? (hasWarning(service) ? 'warning' : 'healthy');
-  if (state === 'idle' && service.subscribers > 0 && !service.mayBeEmpty) return 'missed';
+  if (state === 'idle' && service.subscribers > 0 && !service.mayBeEmpty && !isOnlyElsewhere(service)) return 'missed';
   return SERVICE_STATES.includes(state) ? state : 'unknown';
 }
 
@@ -108,12 +118,13 @@ export function concernText({ kind, code, message, failures, since }: Concern): 
   );
 }
 
-/** Returns why a service needs attention, or an empty text. */
+/** Returns where the calls of a service go and why it needs attention, or an empty text. */
 export function serviceCause(service: Service): string {
   const { cause, lost, concerns = [], unverified, skipsBatches, unready } = service;
   const ofPrimary = primaryProblem(service);
   const state = serviceState(service);
   return dotted(
+    fallbackText(service),
     cause && failureText(cause),
     !!lost && health.lostCount(lost),
     !lost && lacksInstances(service) && health.lack(service.total),

@@ -5,6 +5,10 @@ export const health = {
     'No instance passes the check, so clients still get the failing ones.',
     '没有实例通过检查，因此客户端仍会拿到检查失败的实例。',
   ),
+  callsGoTo: tr(
+    (sites: string[]) => `Calls go to the ${sites.length === 1 ? 'site' : 'sites'} ${sites.join(', ')}`,
+    (sites) => `调用已转到站点 ${sites.join('、')}`,
+  ),
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),
   pending: tr('Pending', '待检查'),

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { ChangesBefore } from '../../health/ChangesBefore';
-import { failureText, serviceCommand } from '../../health/services';
+import { failureText, fallbackText, serviceCommand } from '../../health/services';
 import { health } from '../../health/text';
 import { addressHref, serviceHref, serviceOf } from '../../lib/links';
 import { href, useNamespace } from '../../lib/router';
@@ -92,6 +92,30 @@ function Impact({ incident, detail }: { incident: Grouped; detail?: Schemas['Inc
   );
 }
 
+/** Names the sites that take the calls, with their services. */
+function Fallbacks({ services, serviceCount }: Grouped): JSX.Element | null {
+  const namesByText = new Map<string, string[]>();
+  for (const service of services) {
+    const text = fallbackText(service);
+    if (text) namesByText.set(text, [...(namesByText.get(text) ?? []), service.serviceName]);
+  }
+  if (namesByText.size === 0) return null;
+  return (
+    <>
+      <dt>{t.fallback}</dt>
+      <dd>
+        <ul class="lines">
+          {[...namesByText].map(([text, names]) => (
+            <li key={text}>
+              {text} {serviceCount > 1 && <span class="muted">· {names.join(t.comma)}</span>}
+            </li>
+          ))}
+        </ul>
+      </dd>
+    </>
+  );
+}
+
 function AffectedServices({ incident, all }: { incident: Grouped; all: string }): JSX.Element {
   const hidden = incident.serviceCount - SHOWN_SERVICES;
   return (
@@ -147,6 +171,7 @@ export function Incident({ incident, worst, isHeadline }: Props): JSX.Element {
           )}
           <dt>{t.impact}</dt>
           <Impact incident={incident} detail={detail} />
+          <Fallbacks {...incident} />
           <dt>{t.consumers}</dt>
           <Consumers {...incident.consumers} />
           <dt>{health.changedBefore}</dt>

@@ -58,6 +58,7 @@ export const t = {
   ),
   noSubscribers: tr('No client subscribes', '没有客户端订阅'),
   unknownSubscribers: tr('Not known', '未知'),
+  fallback: tr('Failover', '故障转移'),
   impact: tr('Impact', '影响'),
   protectedImpact: tr(
     (count: number, href: string) => (

@@ -2,7 +2,14 @@ import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import { primaryProblem, primaryText, writersText } from '../../health/primary';
 import { problems } from '../../health/problemText';
-import { concernText, lacksInstances, serviceCommand, serviceState } from '../../health/services';
+import {
+  concernText,
+  fallbackText,
+  isOnlyElsewhere,
+  lacksInstances,
+  serviceCommand,
+  serviceState,
+} from '../../health/services';
 import { health } from '../../health/text';
 import { hrefWith } from '../../lib/router';
 import { CopyField } from '../../ui/Copy';
@@ -33,6 +40,12 @@ export function ServiceNotices({ service }: { service: Schemas['ServiceSummary']
   const { serviceName, subscribers, total } = service;
   return (
     <>
+      {!!service.fallbackSites?.length && (
+        <Notice tone="accent">
+          <strong>{fallbackText(service)}</strong>
+          <div>{isOnlyElsewhere(service) ? t.onlyElsewhere : t.fallsBack}</div>
+        </Notice>
+      )}
       {lacksInstances(service) && (
         <Notice tone={isDown ? 'bad' : 'warning'}>
           <strong>{isDown ? problems.down(serviceName) : problems.empty(serviceName, subscribers)}</strong>

@@ -4,6 +4,7 @@ import { ApiError } from '../../api/client';
 import { useApi } from '../../api/query';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
+import { isOnlyElsewhere } from '../../health/services';
 import { href, useParam } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
@@ -71,9 +72,10 @@ export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
                 tabs={tabs.map((tab) => ({ ...tab, count: 'counts' in tab ? detail.service[tab.counts] : undefined }))}
               />
               <Unanswered members={detail.missingMembers} />
-              {detail.service.total === 0 && !detail.service.removed && detail.metadata[KEEP] !== 'true' && (
-                <Notice tone="warning">{t.expires}</Notice>
-              )}
+              {detail.service.total === 0 &&
+                !detail.service.removed &&
+                !isOnlyElsewhere(detail.service) &&
+                detail.metadata[KEEP] !== 'true' && <Notice tone="warning">{t.expires}</Notice>}
               {tab.id === 'instances' && <ServiceNotices service={detail.service} />}
               <tab.Content id={id} detail={detail} />
             </>

@@ -18,6 +18,7 @@ export function SubscriberPanel({ id, clientId, onClose }: Props): JSX.Element |
   const subscriber = useSubscribers(id).data?.subscribers.find((subscriber) => subscriber.clientId === clientId);
   const query = useListExplanation(id, subscriber);
   if (!subscriber) return null;
+  const sites = query.data?.sites;
   return (
     <Panel
       label={subscriber.ip}
@@ -30,7 +31,7 @@ export function SubscriberPanel({ id, clientId, onClose }: Props): JSX.Element |
     >
       <PanelSection>
         <h2 class="panel-title">{t.receives}</h2>
-        <p class="secondary">{dotted(subscriber.app, subscriber.agent)}</p>
+        <p class="secondary">{dotted(subscriber.app, subscriber.agent, sites && t.copiesFrom(sites))}</p>
       </PanelSection>
       <Async query={query}>
         {({ instances }) =>

@@ -20,6 +20,15 @@ export const t = {
   ),
   startProviders: tr('Start its providers.', '请启动它的提供者。'),
   enableInstance: tr('Enable an instance, or give it a weight.', '请上线一个实例，或为它设置权重。'),
+  fallsBack: tr(
+    'No instance works here. The calls return as soon as one does.',
+    '本站点没有可用的实例。一旦有实例恢复，调用就会切回。',
+  ),
+  onlyElsewhere: tr('This site has no instance of the service.', '本站点没有该服务的实例。'),
+  copiesFrom: tr(
+    (sites: string[]) => `Copies from ${sites.join(', ')}`,
+    (sites) => `来自 ${sites.join('、')} 的副本`,
+  ),
   showChanges: tr('Show when', '查看时间'),
   service: tr('Service', '服务'),
   status: tr('Status', '状态'),

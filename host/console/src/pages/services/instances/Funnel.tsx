@@ -15,7 +15,7 @@ type Listed = Schemas['ListExplanation']['instances'];
 /** The subscribers tab lists all of them. */
 const MAX_CHOICES = 200;
 
-function Steps({ instances, steps }: Schemas['ListExplanation']): JSX.Element {
+function Steps({ instances, steps, sites }: Schemas['ListExplanation']): JSX.Element {
   const inClusters = instances.filter(({ leftOutBy }) => leftOutBy !== 'clusters');
   const enabled = inClusters.filter(({ enabled }) => enabled);
   const admitted = enabled.filter(({ leftOutBy }) => leftOutBy !== 'held-back');
@@ -24,7 +24,7 @@ function Steps({ instances, steps }: Schemas['ListExplanation']): JSX.Element {
   const usable = steps.some(({ step, reached }) => step === 'protection' && reached) ? admitted : served;
   const filter = steps.find(({ step }) => step === 'filter');
   const stages: [label: string, left: Listed, note?: string][] = [
-    [t.registered, instances],
+    [sites ? t.copiesFrom(sites) : t.registered, instances],
     [t.steps.clusters, inClusters],
     [t.steps.disabled, enabled],
     [t.steps.healthy, healthy],

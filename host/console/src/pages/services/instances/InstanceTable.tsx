@@ -16,6 +16,7 @@ import { Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
 import { type Instance, instanceKey, type ServiceProps } from '../service';
 import { t as serviceText } from '../text';
+import { MetadataCell } from './MetadataCell';
 import { lacksClient, Origin } from './Origin';
 import { t } from './text';
 import { useInstanceActions } from './useInstanceActions';
@@ -34,6 +35,10 @@ function ClientsSee({ enabled, healthy, effectiveHealthy, heldBack, unready }: I
   );
 }
 
+function OtherSite(): JSX.Element {
+  return <span class="secondary not-on-phone">{t.otherSite}</span>;
+}
+
 function Cause({ cause }: Instance): JSX.Element {
   const text = cause
     ? failureText({ kind: cause.kind, code: cause.code ?? undefined, message: cause.message ?? undefined })
@@ -43,14 +48,6 @@ function Cause({ cause }: Instance): JSX.Element {
       {text}
     </span>
   );
-}
-
-function metadataText({ metadata }: Instance, separator: string): string {
-  // The keys that SDKs add come last.
-  return Object.entries(metadata)
-    .toSorted(([a], [b]) => Number(a.startsWith('preserved.')) - Number(b.startsWith('preserved.')))
-    .map((entry) => entry.join('='))
-    .join(separator);
 }
 
 export function InstanceTable({
@@ -137,18 +134,20 @@ export function InstanceTable({
             phone: 'right',
             cell: (row) => <InstanceStatus state={instanceHealth(row)} />,
           },
-          { id: 'effective', title: t.clientsSee, width: selected ? 98 : 112, phone: 'below-right', cell: ClientsSee },
+          {
+            id: 'effective',
+            title: t.clientsSee,
+            width: selected ? 98 : 112,
+            phone: 'below-right',
+            cell: detail.service.fallbackSites?.length ? OtherSite : ClientsSee,
+          },
           !selected && hasCauses && { id: 'cause', title: health.cause, phone: 'below', cell: Cause },
           !selected && hasOrigins && { id: 'origin', title: t.origin, width: 230, cell: Origin },
           !selected &&
             hasMetadata && {
               id: 'metadata',
               title: serviceText.metadata,
-              cell: (row) => (
-                <span class="secondary" title={metadataText(row, '\n')}>
-                  {metadataText(row, ', ')}
-                </span>
-              ),
+              cell: MetadataCell,
             },
           {
             id: 'strip',

@@ -15,6 +15,7 @@ import { t as checkText } from '../check/text';
 import { instanceKey, type ServiceProps } from '../service';
 import { Funnel } from './Funnel';
 import { InstanceTable } from './InstanceTable';
+import { SiteCopies } from './SiteCopies';
 import { t } from './text';
 
 const STATES = [...(Object.keys(INSTANCE_TONES) as InstanceHealth[]), 'disabled'] as const;
@@ -44,7 +45,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
     instances.length > 0 ? (
       <NoMatch clears={['q', 'health', 'cluster']} />
     ) : (
-      <Empty icon={Boxes} title={t.empty}>
+      <Empty icon={Boxes} title={service.fallbackSites?.length ? t.noneHere : t.empty}>
         {!service.removed && <p>{t.emptyText}</p>}
       </Empty>
     );
@@ -95,6 +96,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
         )}
       </div>
       <InstanceTable id={id} detail={detail} rows={groups.find(({ id }) => id === state)?.rows ?? []} empty={empty} />
+      <SiteCopies id={id} detail={detail} />
       {service.subscribers > 0 && <Funnel id={id} />}
     </div>
   );

@@ -67,6 +67,12 @@ function ClientView({
       </Step>
     );
   if (list?.leftOutBy === 'held-back') return <Step tone="accent" icon={Clock} title={t.heldBack} />;
+  if (String(list?.leftOutBy) === 'sites')
+    return (
+      <Step tone={unhealthyTone} title={t.hidden}>
+        {t.replacedText}
+      </Step>
+    );
   if (list?.leftOutBy === 'unhealthy' || list?.leftOutBy === 'failing')
     return <Step tone={unhealthyTone} title={t.hidden} />;
   if (unready) return <Step tone="warning" icon={Shield} title={t.unready} />;

@@ -81,6 +81,7 @@ export const t = {
   ),
   hidden: tr('Clients do not get it', '客户端拿不到它'),
   hiddenText: tr('It is disabled.', '实例已下线。'),
+  replacedText: tr('They get the instances of another site instead.', '客户端改为拿到其他站点的实例。'),
   protected: tr('Clients still see it as healthy', '客户端仍视其为健康'),
   protectedText: tr(
     (share: string, threshold: string) =>
