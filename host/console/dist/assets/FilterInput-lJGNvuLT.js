@@ -1,1 +1,0 @@
-import{Ln as e,bn as t,tn as n}from"./index-COdT8GEI.js";function r({label:r}){let[i,a]=t(`q`);return e(`label`,{class:`filter`,children:[e(n,{}),e(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),e(`kbd`,{children:`/`})]})}export{r as t};

@@ -1,1 +1,0 @@
-import{Hn as e,Un as t}from"./index-COdT8GEI.js";var n=new Map;function r(r){let[i,a]=e(n.get(r));if(t(()=>void r().then(a,a),[r]),i instanceof Error)throw i;return n.set(r,i),i}export{r as t};
