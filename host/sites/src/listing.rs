@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
+use std::io::Read;
 
 /// Maximum size of an instance's JSON. It exceeds that of any instance which a node accepts by default.
 const MAX_ENTRY_BYTES: usize = 256 << 10;
@@ -84,6 +85,12 @@ fn instance(entry: &RawValue, limits: ParamLimits) -> Option<Instance> {
     (!instance.ip.is_empty() && instance.weight > 0.0).then_some(instance)
 }
 
+/// Returns whether JSON is cut in a number such as `1.`, which the parser reports as a syntax error.
+fn ends_within_number(body: &[u8]) -> bool {
+    body.last().is_some_and(|last| b".eE+-".contains(last))
+        && serde_json::from_reader::<_, IgnoredAny>(body.chain(&b"0"[..])).is_err_and(|error| error.is_eof())
+}
+
 /// Decodes the body of a response, or a saved file.
 ///
 /// # Errors
@@ -92,6 +99,7 @@ pub fn decode(body: &[u8], scope: &Scope) -> Result<Decoded, DecodeError> {
     let Envelope::<ServingList<Entries<'_>>> { data: list } =
         serde_json::from_slice(body).map_err(|error| match error.classify() {
             Category::Eof if !body.is_empty() => DecodeError::Truncated,
+            Category::Syntax if ends_within_number(body) => DecodeError::Truncated,
             _ => DecodeError::Foreign,
         })?;
     let run = list.run.parse().map_err(|_| DecodeError::Foreign)?;
