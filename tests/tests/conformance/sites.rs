@@ -57,7 +57,9 @@ pub(crate) fn reload(node: &mut Node, config: Config) -> (Option<i32>, String) {
 pub(crate) fn register_checked(node: &Node, target: &HttpTarget) {
     requests::register(node, "pay", "127.0.0.1", target.port, LONG_LIVED);
     expect(node, "check bind HTTP path=/ --service pay --rise 1 --fall 1", 0, &[]);
-    expect(node, &format!("instance wait pay 127.0.0.1:{}", target.port), 0, &[]);
+    // `instance wait` would take as long as the timeout of a probe.
+    let before = target.requests().len();
+    eventually(TIMER_DEADLINE, || ensure(target.requests().len() >= before + 3, || "too few probes".into()));
 }
 
 #[track_caller]

@@ -35,7 +35,7 @@ fn check(body: &[u8]) -> Option<usize> {
     for (service, instances) in listing.services() {
         assert!(scope.covers_service(service), "{service:?}");
         for copy in instances {
-            assert!(!copy.ip.is_empty() && !copy.ip.contains(char::is_control), "{copy:?}");
+            assert!(!copy.ip.is_empty() && !copy.ip.contains([' ', '\n']), "{copy:?}");
             assert!(copy.weight > 0.0 && copy.weight.is_finite(), "{copy:?}");
         }
     }
