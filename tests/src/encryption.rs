@@ -28,6 +28,13 @@ pub fn reload_keys(node: &mut Node, keys: &[u8]) {
     });
 }
 
+/// Restarts a node with these keys. Unlike a reload, this can lose a key that is in use.
+#[track_caller]
+pub fn restart_with_keys(node: &mut Node, keys: &[u8]) {
+    node.stop();
+    node.start_again_with(with_keys(node.config().clone(), keys));
+}
+
 /// Returns whether the file at `path`, or one below it, contains `text`.
 #[track_caller]
 pub fn is_stored(path: &Path, text: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::error::{PublishError, ReadError, SecretError};
 use crate::secrets::members_without;
-use crate::{Author, ConfigService};
+use crate::{Author, ConfigService, Keyring};
 use futures_util::{StreamExt, stream};
 use muster_api::configs::{
     EncryptionProgress, EncryptionReport, EncryptionStatus, KeyUsage, StoredContents, UnmatchedPattern,
@@ -43,6 +43,26 @@ impl ConfigService {
         let status =
             EncryptionStatus { secrets: secrets.len() as u64, missing_keys: missing.into_iter().collect() };
         (!secrets.is_empty()).then_some(status)
+    }
+
+    /// Returns the fingerprints of this node's keys that stored contents need and `newer` lacks.
+    ///
+    /// # Errors
+    /// Fails if a key is missing in `newer`, and the stored contents cannot be read.
+    pub async fn keys_lost_by(&self, newer: &Keyring) -> Result<Vec<String>, ReadError> {
+        let mut dropped = self.index.keyring().fingerprints();
+        dropped.retain(|fingerprint| newer.key(fingerprint).is_none());
+        if dropped.is_empty() {
+            return Ok(dropped);
+        }
+        let history = self.secret_history().await?;
+        let versions = self.secret_versions().await?;
+        let seals = history.records.iter().map(|record| &record.seal);
+        let seals = seals.chain(history.proposed.iter().map(|text| &text.seal));
+        let seals = seals.chain(versions.iter().map(|(_, _, version)| &version.seal));
+        let needed: BTreeSet<&str> = seals.flatten().map(|seal| &*seal.key).collect();
+        dropped.retain(|fingerprint| needed.contains(fingerprint.as_str()));
+        Ok(dropped)
     }
 
     /// Returns the versions of all secrets with their gray names.

@@ -2,7 +2,7 @@
 
 use super::DEADLINE;
 use super::config::config_ok;
-use muster_tests::encryption::with_keys;
+use muster_tests::encryption::{restart_with_keys, with_keys};
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::Process;
@@ -306,13 +306,16 @@ fn files_are_checked_against_the_schemas_beside_them_also_with_a_read_only_key()
 }
 
 #[test]
-fn a_secret_whose_key_is_lost_is_replaced() {
+fn a_reload_keeps_a_key_in_use_and_a_secret_whose_key_is_lost_is_replaced() {
     let mut node = Node::with(with_keys(Config::new(), &[1]));
     publish(&node.http(), "G/cipher-db", "x", "");
     node.write_settings(with_keys(Config::new(), &[2]));
     node.signal("HUP");
-    let read = || node.get("/nacos/v1/cs/configs?group=G&dataId=cipher-db");
-    eventually(DEADLINE, || ensure(read().status == 500, || node.log()));
+    let read = |node: &Node| node.get("/nacos/v1/cs/configs?group=G&dataId=cipher-db");
+    eventually(DEADLINE, || ensure(node.log().contains("stored secrets still need"), || node.log()));
+    read(&node).is(200, "x");
+    restart_with_keys(&mut node, &[2]);
+    assert_eq!(read(&node).status, 500);
     Checkout::new(&[("G/cipher-db", "x")]).apply(&node, &[], 0, &["done     update G/cipher-db"]);
-    read().is(200, "x");
+    read(&node).is(200, "x");
 }

@@ -3,7 +3,7 @@
 use crate::common::SHORT_TIMEOUT;
 use crate::configs::{listen_and_wait, wait_notified};
 use muster_tests::client::{ALL, Client};
-use muster_tests::encryption::{is_stored, reload_keys, with_keys};
+use muster_tests::encryption::{is_stored, restart_with_keys, with_keys};
 use muster_tests::{Config, Node, name};
 use serde_json::json;
 
@@ -32,7 +32,7 @@ fn every_sdk_reads_a_secret_and_java_falls_back_to_its_snapshot_without_the_key(
     }
     assert!(!is_stored(&node.data(), "Plain-Text"));
 
-    reload_keys(&mut node, &[]);
+    restart_with_keys(&mut node, &[]);
     for (client, id) in clients.iter().zip(&ids).filter(|(client, _)| client.sdk.name.starts_with("java")) {
         assert_eq!(
             client.call("read", json!({"config": id})).expect("supported"),

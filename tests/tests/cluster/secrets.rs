@@ -87,17 +87,19 @@ fn a_rotation_under_load_fails_no_read_and_notifies_no_listener() {
     }
     assert!(cluster.all().all(|node| !is_stored(&node.data(), "Plain-Text")));
 
-    // A member with another key withdraws, also from its first moment after a restart.
-    reload_keys(cluster.node_mut(2), &[3]);
-    wait_for_fitness(cluster.node(2), "missing-key");
+    // A member with another key withdraws from its first moment.
     cluster.stop(2);
-    cluster.revive(2);
+    cluster.revive_with(2, |config| with_keys(config, &[3]));
     assert_withdrawn(cluster.node(2));
+    wait_for_fitness(cluster.node(2), "missing-key");
     cluster.node(2).get(target(1)).has(503, "it lacks an encryption key");
     wait_for_output(cluster.node(0), "status", 1, "cannot decrypt the secrets");
     wait_for_output(cluster.node(0), "config encryption", 1, "missing on");
     // A key that all have lost takes no member out of service.
-    (0..2).for_each(|index| reload_keys(cluster.node_mut(index), &[3]));
+    for index in 0..2 {
+        cluster.stop(index);
+        cluster.revive_with(index, |config| with_keys(config, &[3]));
+    }
     cluster.all().for_each(|node| wait_for_fitness(node, "fit"));
     (0..2).for_each(|index| reload_keys(cluster.node_mut(index), &[2]));
     cluster.kill(2);

@@ -10,7 +10,7 @@ use muster_access::providers::Providers;
 use muster_base::clock::Clock;
 use muster_base::secret::Secret;
 use muster_base::status::NodeStatus;
-use muster_config::{ConfigService, Keyring};
+use muster_config::{ConfigService, Keyring, ReadError};
 use muster_events::hooks::{Hooks, PreparedHooks};
 use muster_protocols::tls::TlsTerminator;
 use muster_registry::filters::{FilterBinder, LocalFilters};
@@ -34,6 +34,14 @@ enum ReloadError {
     Site(#[from] SiteError),
     #[error("{0}")]
     Expired(String),
+    #[error(
+        "config.encryption.keys lacks a key that stored secrets still need ({}): put it back after the new \
+         key, and run `muster config encrypt` before you remove it",
+        .0.join(", ")
+    )]
+    KeyInUse(Vec<String>),
+    #[error("cannot tell whether stored secrets need a removed key: {0}")]
+    KeyUseUnknown(#[from] ReadError),
     #[error(transparent)]
     Naming(#[from] NamingError),
     #[error("reading the files was aborted")]
@@ -152,6 +160,11 @@ impl SettingsReloader {
         changes.need_restart.sort();
         changes.need_restart.dedup();
         let keyring = setup::keyring(&settings, &secrets)?;
+        // If a key's file was overwritten, this process may have the last copy of the old key.
+        let lost = self.configs.keys_lost_by(&keyring).await?;
+        if !lost.is_empty() {
+            return Err(ReloadError::KeyInUse(lost));
+        }
         let (filters, hooks) = self.bind_plugins(&settings, &secrets).await?;
         Ok(PreparedSettings { settings, changes, secrets, filters, hooks, keyring })
     }
