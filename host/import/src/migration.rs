@@ -22,6 +22,8 @@ const COPY_TIME: Duration = Duration::from_secs(5);
 const COPY_TIMEOUT: Duration = Duration::from_secs(12);
 /// Begins the one finding about the services that Nacos fails to return.
 pub(crate) const UNREADABLE: &str = "unreadable in Nacos: ";
+/// The finding while Nacos lists fewer clients than it will have.
+pub(crate) const JUST_RETURNED: &str = "Nacos has just returned, and its clients may still be reconnecting";
 const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
 
 /// A registry, as an argument.
@@ -401,6 +403,11 @@ fn connections(migration: &Migration) -> Option<usize> {
     migration.findings.as_ref()?.connections
 }
 
+/// Returns whether a finding means that the numbers of providers and connections may be too low.
+pub(crate) fn hides_clients(finding: &str) -> bool {
+    finding.starts_with(UNREADABLE) || finding == JUST_RETURNED
+}
+
 /// Returns why clients could lose something if the migration ended now.
 fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connections: bool) -> Vec<String> {
     let link = link_fault(migration, summary);
@@ -417,11 +424,9 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connection
     });
     let conflicts = (summary.conflicts > 0)
         .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
-    // The number of providers may be too low then.
     let mut differences = migration.findings.iter().flat_map(|findings| &findings.differences);
-    let unreadable =
-        differences.find(|item| item.starts_with(UNREADABLE)).map(|item| escape::line(item).to_string());
-    [link, unreadable, seeds, connections, conflicts].into_iter().flatten().collect()
+    let unseen = differences.find(|item| hides_clients(item)).map(|item| escape::line(item).to_string());
+    [link, unseen, seeds, connections, conflicts].into_iter().flatten().collect()
 }
 
 /// Makes Muster writable, and returns the state after a round of the link that began since.
@@ -466,6 +471,7 @@ async fn end(
     let migration = if force { migration } else { prepare_end(server, allow_connections, timeout).await? };
     change(server, MigrationChange::End {}).await?;
     print_line("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
+    warn("disable the link's service now, because its next start would begin a new migration");
     if !force && !allow_connections && connections(&migration).is_none() {
         warn(
             "it is not known whether clients are still connected to Nacos. They lose Muster's providers \

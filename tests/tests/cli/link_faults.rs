@@ -276,6 +276,14 @@ fn the_end_waits_for_the_connections_of_every_server_and_warns_if_they_are_unkno
     first.wait(DEADLINE);
 
     servers[1].respond(CONNECTIONS, 500, "broken");
-    let _second = link(&node, &servers, "caught up");
+    let mut second = link(&node, &servers, "caught up");
     prints(&node, 0, "migration end", "it is not known whether clients are still connected");
+    second.wait(DEADLINE);
+
+    let _third = link(&node, &servers, "caught up");
+    servers.iter().for_each(|server| server.set_down(true));
+    wait_for_status(&node, "Last error", true);
+    servers.iter().for_each(|server| server.set_down(false));
+    wait_for_status(&node, "Nacos has just returned", true);
+    prints(&node, 1, "migration end", "Nacos has just returned");
 }

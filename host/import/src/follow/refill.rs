@@ -24,6 +24,8 @@ pub(super) struct Refill {
     services: BTreeMap<ServiceName, AssumedService>,
     /// The first reading since the last outage.
     returned: Option<Instant>,
+    /// Whether Nacos has had an outage, or the link has started during one.
+    had_outage: bool,
     /// Whether the link has started during the outage, so that only the node knows what Nacos had.
     pub lacks_history: bool,
 }
@@ -92,7 +94,12 @@ impl AssumedService {
 
 impl Refill {
     pub(super) const fn new(time: Duration, follows_outage: bool) -> Self {
-        Self { time, services: BTreeMap::new(), returned: None, lacks_history: follows_outage }
+        Self { time, services: BTreeMap::new(), returned: None, had_outage: follows_outage, lacks_history: follows_outage }
+    }
+
+    /// Returns whether clients may still be reconnecting to Nacos after an outage.
+    pub(super) fn awaits_clients(&self, now: Instant) -> bool {
+        self.had_outage && self.returned.is_none_or(|returned| now - returned < self.time)
     }
 
     pub(super) fn knows(&self, service: &ServiceName) -> bool {
@@ -115,6 +122,7 @@ impl Refill {
     pub(super) fn lose_sight(&mut self, is_outage: bool) {
         if is_outage {
             self.returned = None;
+            self.had_outage = true;
             self.services.values_mut().for_each(|service| service.unseen.clear());
         }
         self.services.values_mut().for_each(AssumedService::lose_sight);
@@ -215,6 +223,19 @@ mod tests {
         assert_eq!(link.read(610, &[1]), [1, 2]);
         assert_eq!(link.read(659, &[]), [2]);
         assert!(link.read(660, &[]).is_empty());
+    }
+
+    #[test]
+    fn clients_are_awaited_only_after_an_outage() {
+        let mut link = Link::new(false);
+        let awaits_at = |link: &mut Link, second| {
+            link.read(second, &[]);
+            link.refill.awaits_clients(link.start + Duration::from_secs(second))
+        };
+        assert!(!awaits_at(&mut link, 0));
+        link.fail(1, true);
+        assert_eq!([600, 659, 660].map(|second| awaits_at(&mut link, second)), [true, true, false]);
+        assert!(awaits_at(&mut Link::new(true), 0));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use super::instances::InstanceLink;
 use super::refill::Refill;
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
 use crate::bases::{self, ServiceBases};
-use crate::migration::UNREADABLE;
+use crate::migration::{JUST_RETURNED, UNREADABLE};
 use crate::report::Report;
 use crate::seeds::{self, Seeder};
 use crate::services::{self, DurableService, PartId, SourceServices};
@@ -113,6 +113,9 @@ impl Follower<'_> {
                  {unseen}"
             );
             self.list_difference(Lane::Services, item);
+        }
+        if refill.awaits_clients(Instant::now()) {
+            self.list_difference(Lane::Services, JUST_RETURNED.to_owned());
         }
         if let Some(unreadable) = cache.describe_unreadable() {
             self.leave_out(Lane::Services, format!("{UNREADABLE}{unreadable}"));

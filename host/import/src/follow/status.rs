@@ -2,7 +2,7 @@
 
 use crate::lease::{Lease, shorten};
 use crate::left_out::{Cause, LeftOut};
-use crate::migration::UNREADABLE;
+use crate::migration::hides_clients;
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::{Failure, eprint_line};
@@ -174,8 +174,8 @@ impl FollowStatus {
         });
         let started = self.lanes[0].completed.min(self.lanes[1].completed)?;
         let mut items: Vec<_> = all().chain(self.items(Gap::Expected)).collect();
-        // Commands look for these two kinds, so they must not be cut off.
-        items.sort_by_key(|item| (!item.starts_with(UNREADABLE), !item.contains(LinkFindings::COPY_FAILED)));
+        // Commands look for these kinds, so they must not be cut off.
+        items.sort_by_key(|item| (!hides_clients(item), !item.contains(LinkFindings::COPY_FAILED)));
         let differences = items.into_iter().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
         Some((started, LinkFindings { seeds: self.seeds, connections: self.connections, differences }))
     }
