@@ -78,6 +78,9 @@ fn services_and_instances_are_managed_and_watched() {
     assert_eq!(json(&node, "instance show web 127.0.0.5:80")["enabled"], true);
     prints(&node, 1, "instance disable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
     prints(&node, 2, "instance show web 127.0.0.5", "HOST:PORT");
+    prints(&node, 0, "instance register db 127.0.0.5:3306", "`muster service check -n public db MYSQL user=");
+    exits(&node, 0, "instance deregister db 127.0.0.5:3306");
+    exits(&node, 0, "service delete db");
 
     prints(&node, 1, "service check web HTPP", "known types");
     prints(&node, 1, "service check web HTTP paht=/", "paht");
