@@ -94,7 +94,13 @@ impl AssumedService {
 
 impl Refill {
     pub(super) const fn new(time: Duration, follows_outage: bool) -> Self {
-        Self { time, services: BTreeMap::new(), returned: None, had_outage: follows_outage, lacks_history: follows_outage }
+        Self {
+            time,
+            services: BTreeMap::new(),
+            returned: None,
+            had_outage: follows_outage,
+            lacks_history: follows_outage,
+        }
     }
 
     /// Returns whether clients may still be reconnecting to Nacos after an outage.
