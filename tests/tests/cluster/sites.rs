@@ -27,14 +27,16 @@ fn member_without_a_quorum_reads_but_does_not_serve_and_each_restarts_from_its_o
     let urls: Vec<_> = west.all().map(|member| url(member.port())).collect();
     east.write_settings(Config::new().append(&table("west", &urls)));
     east.signal("HUP");
-    let _providers = [register(&east, "pay", "127.0.1.1"), register(west.node(1), "web", "127.0.2.1")];
+    let url = wait_for_copies(&east, "west", 0)["url"].clone();
+    let read = urls.iter().position(|one| url == **one).unwrap();
+    let other = west.node((read + 1) % 3);
+    let _providers = [register(&east, "pay", "127.0.1.1"), register(other, "web", "127.0.2.1")];
     wait_all_list_host(&west, "pay", "127.0.1.1");
     wait_for_copies(&east, "west", 1);
     let (code, output) = muster_at(west.node(0), &["site", "list"]);
     let rows = output.lines().filter(|line| line.starts_with("east")).count();
     assert_eq!((code, rows), (Some(0), 3), "{output}");
 
-    let read = urls.iter().position(|url| status(&east, "west")["url"] == **url).unwrap();
     west.isolate(read);
     eventually(ELECTION_TIMEOUT, || {
         let reply = west.node(read).get("/nacos/v3/admin/muster/serving?namespace=*&service=*");
@@ -43,7 +45,7 @@ fn member_without_a_quorum_reads_but_does_not_serve_and_each_restarts_from_its_o
     eventually(ELECTION_TIMEOUT, || {
         let status = status(&east, "west");
         assert_eq!(hosts(&east, "web"), ["127.0.2.1"]);
-        ensure(status["url"] != urls[read] && status["error"].is_null(), || status.to_string())
+        ensure(status["url"] != url && status["error"].is_null(), || status.to_string())
     });
     let _provider = register(&east, "mail", "127.0.1.2");
     wait_for_copies(west.node(read), "east", 2);

@@ -20,7 +20,9 @@ const OPEN_ENDED: &[u8] = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n";
 fn service(name: &str, ips: &[&str]) -> Value {
     let instance = |ip| json!({"ip": ip, "port": 80, "clusterName": "DEFAULT", "weight": 1, "metadata": {}});
     let instances: Vec<_> = ips.iter().map(instance).collect();
-    json!({"namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": name, "instances": instances})
+    json!({
+        "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": name, "instances": instances,
+    })
 }
 
 fn listing(delta: bool, complete: bool, services: &[Value]) -> String {

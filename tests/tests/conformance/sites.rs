@@ -123,10 +123,13 @@ fn subscribers_fall_back_and_return_and_each_site_spares_its_own_when_both_fail(
     expect(&west, "status", 0, &["is down: no instance works; its calls go to east"]);
     expect(&west, "incidents", 0, &["those of public/DEFAULT_GROUP/pay go to east"]);
     let catalog = "v1/ns/catalog/instances?serviceName=pay&clusterName=DEFAULT&pageNo=1&pageSize=9";
-    for path in [catalog, "v3/admin/ns/instance/list?serviceName=pay", "prometheus"] {
+    // A link to Nacos reads the registrations.
+    let link = "v3/admin/muster/registrations";
+    for path in [catalog, "v3/admin/ns/instance/list?serviceName=pay", "prometheus", link] {
         let reply = west.get(format!("/nacos/{path}"));
         reply.has(200, &here.port.to_string());
-        assert!(!reply.body.contains(&format!(":{}", there.port)), "{path}: {}", reply.body);
+        let has_copy = [',', '"'].iter().any(|end| reply.body.contains(&format!(":{}{end}", there.port)));
+        assert!(!has_copy, "{path}: {}", reply.body);
     }
 
     moves_to(&own, &|| there.set_status(503));
