@@ -82,7 +82,7 @@ fn fail(site: &str, head: &str, stream: &mut TcpStream) -> io::Result<()> {
     match site {
         "old" => respond(stream, 404, "no such route"),
         "failing" => {
-            let token = head.lines().find(|line| line.contains("Bearer")).unwrap();
+            let token = head.lines().find(|line| line.contains("Bearer")).expect("a token");
             respond(stream, 500, &json!({"message": format!("failed for {token}")}).to_string())
         }
         "cut" => {

@@ -72,12 +72,12 @@ pub(crate) fn wait_until_down(node: &Node) {
 
 /// Returns the address in the only answer for `pay.nacos`.
 fn resolve_pay(node: &Node) -> Vec<u8> {
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(TIMER_DEADLINE)).unwrap();
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("bound");
+    socket.set_read_timeout(Some(TIMER_DEADLINE)).expect("set");
     let query = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x03pay\x05nacos\0\0\x01\0\x01";
-    socket.send_to(query, ready_field(&node.log(), "dns").unwrap()).unwrap();
+    socket.send_to(query, ready_field(&node.log(), "dns").expect("an address")).expect("sent");
     let mut response = [0; 512];
-    let length = socket.recv(&mut response).unwrap();
+    let length = socket.recv(&mut response).expect("a response");
     assert_eq!(response[6..12], [0, 1, 0, 0, 0, 0], "{:?}", &response[..length]);
     response[length - 4..length].to_vec()
 }

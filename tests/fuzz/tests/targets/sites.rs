@@ -40,18 +40,18 @@ fn check(body: &[u8]) -> Option<usize> {
         }
     }
     let mut site = Site::default();
-    site.apply(Millis(0), decode(RESPONSE, &scope).unwrap().listing).unwrap();
-    site.apply(Millis(1), listing.clone()).unwrap();
+    site.apply(Millis(0), decode(RESPONSE, &scope).expect("valid").listing).expect("within the limit");
+    site.apply(Millis(1), listing.clone()).expect("within the limit");
     let expected = copies(&site.listing());
     assert_eq!(site.counts(), (expected.len(), expected.values().map(Vec::len).sum()));
-    let restored = decode(&saved(&site.listing()), &scope).unwrap();
+    let restored = decode(&saved(&site.listing()), &scope).expect("a saved file is valid");
     assert_eq!((copies(&restored.listing), restored.skipped), (expected, 0));
     Some(listing.services().map(|(_, instances)| instances.len()).sum())
 }
 
 fn saved(listing: &Listing) -> Vec<u8> {
     let mut file = Vec::new();
-    encode(listing, &mut file).unwrap();
+    encode(listing, &mut file).expect("written");
     file
 }
 
