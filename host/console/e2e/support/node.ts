@@ -22,7 +22,7 @@ export async function startNode(more: string[] = [], port = 0): Promise<Node> {
     ...more,
   ];
   writeFileSync(settings, lines.join('\n'));
-  const address = /http:\/\/127\.0\.0\.1:\d+\/registry\//;
+  const address = /(?<=the console is at )http:\/\/127\.0\.0\.1:\d+\/registry\//;
   const env = { MUSTER_PLUGINS__CACHE_DIR: PLUGIN_CACHE };
   const { output, pid, stop } = await start(MUSTER, ['serve', '--config', settings], address, env);
   return {
