@@ -246,7 +246,7 @@ test('the overview and the service page name the site that takes the calls', asy
   await expect(page.getByText('They get the instances of another site instead.')).toBeVisible();
 
   await page.goto(service('refunds'));
-  await expect(main).toContainText(/Calls go to the site east.*This site has no instance of the service/);
+  await expect(main).toContainText(/Calls go to the site east.*The service has no instance here/);
   await expect(page.locator('.notice.warning')).toHaveCount(0);
   await saveBothSizes(page, 'sites-elsewhere');
   await page.goto(`${west.url}#/services?ns=public`);

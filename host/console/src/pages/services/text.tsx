@@ -24,7 +24,7 @@ export const t = {
     'No instance works here. The calls return as soon as one does.',
     '本站点没有可用的实例。一旦有实例恢复，调用就会切回。',
   ),
-  onlyElsewhere: tr('This site has no instance of the service.', '本站点没有该服务的实例。'),
+  onlyElsewhere: tr('The service has no instance here.', '本站点没有该服务的实例。'),
   copiesFrom: tr(
     (sites: string[]) => `Copies from ${sites.join(', ')}`,
     (sites) => `来自 ${sites.join('、')} 的副本`,

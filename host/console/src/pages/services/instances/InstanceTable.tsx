@@ -61,6 +61,8 @@ export function InstanceTable({
   const hasMetadata = useMemo(() => detail.instances.some((row) => Object.keys(row.metadata).length > 0), [detail]);
   const hasOrigins = useMemo(() => detail.instances.some(lacksClient), [detail]);
   const hasCauses = useMemo(() => detail.instances.some((row) => row.cause), [detail]);
+  // Causes and metadata share the remaining width.
+  const stripWidth = hasMetadata && hasCauses ? 168 : 250;
   const [selected] = useParam('instance');
   const [marked, setMarked] = useState(new Set<string>());
   const actions = useInstanceActions({ id, detail });
@@ -152,7 +154,7 @@ export function InstanceTable({
           {
             id: 'strip',
             title: health.last24Hours,
-            width: !selected && (hasMetadata || hasCauses) && !hasOrigins ? 250 : undefined,
+            width: !selected && (hasMetadata || hasCauses) && !hasOrigins ? stripWidth : undefined,
             phone: 'below',
             cell: (row) => (
               <Strip
