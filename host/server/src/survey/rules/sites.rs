@@ -22,7 +22,10 @@ fn describe(site: &SiteStatus) -> Option<(Code, String, String)> {
         Some(error) if site.silent => Some((
             Code::SiteSilent,
             format!("cannot read the site {name}, so failing instances are not replaced: {error}"),
-            format!("{test}; its {copies} copies serve only where no instance is in service, for an hour"),
+            match copies {
+                0 => test,
+                _ => format!("{test}; its copies serve only where no instance is in service, for an hour"),
+            },
         )),
         // After a start, the first request has yet to end.
         _ if site.silent => None,

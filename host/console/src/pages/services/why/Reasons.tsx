@@ -67,7 +67,7 @@ function ClientView({
       </Step>
     );
   if (list?.leftOutBy === 'held-back') return <Step tone="accent" icon={Clock} title={t.heldBack} />;
-  if (String(list?.leftOutBy) === 'sites')
+  if (list?.leftOutBy === 'sites')
     return (
       <Step tone={unhealthyTone} title={t.hidden}>
         {t.replacedText}
