@@ -118,7 +118,12 @@ impl Instance {
 
     /// Returns `ip:port:cluster`, the key of its overlay. Source: Nacos `InstancePublishInfo.genMetadataId`.
     pub fn metadata_id(&self) -> String {
-        [&self.ip, itoa::Buffer::new().format(self.port), &self.cluster].join(":")
+        Self::metadata_id_of(&self.ip, self.port, &self.cluster)
+    }
+
+    /// Returns the [`Self::metadata_id`] of an instance that need not be registered.
+    pub fn metadata_id_of(ip: &str, port: u16, cluster: &str) -> String {
+        [ip, itoa::Buffer::new().format(port), cluster].join(":")
     }
 
     /// Returns the id shown to clients: its own, or `ip#port#cluster#group@@service`.

@@ -153,6 +153,29 @@ fn overrides_are_shown_and_reset_and_enable_leaves_none() {
 }
 
 #[test]
+fn overrides_that_outlive_their_instance_can_be_removed() {
+    let node = Node::start();
+    let register = |node: &Node| exits(node, 0, "instance register web 127.0.0.5:80");
+    exits(&node, 0, "service create web -m muster.keep=true");
+    exits(&node, 0, "service check web NONE");
+    register(&node);
+    node.put("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false&weight=5").ok();
+    exits(&node, 0, "instance disable web 127.0.0.5:80");
+    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+
+    prints(&node, 1, "instance enable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
+    prints(&node, 1, "instance enable wbe 127.0.0.5:80", "there is no service wbe");
+    prints(&node, 0, "instance enable web 127.0.0.5:80", "without these overrides: enabled");
+    register(&node);
+    assert_eq!(hosts(&node, "web")[0]["weight"], 5.0);
+
+    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    prints(&node, 0, "instance reset web 127.0.0.5:80", "is not registered");
+    register(&node);
+    assert_eq!(hosts(&node, "web")[0]["weight"], 1.0);
+}
+
+#[test]
 fn failed_check_is_explained_and_survives_a_reset() {
     let (node, target) = (Node::with(Config::new().append(NAMED_CHECK)), HttpTarget::open(404));
     let instance = format!("web-1 127.0.0.1:{}", target.port);

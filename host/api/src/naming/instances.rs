@@ -77,6 +77,8 @@ types! {
     }
 
     /// Remove the overrides of an instance, so that the values of its client apply.
+    ///
+    /// An instance that is not registered is found only if it still has one of these overrides.
     pub struct RemoveOverrides {
         #[serde(flatten)]
         pub instance: InstanceParams,

@@ -11,7 +11,10 @@ use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, incidents, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use muster_api::naming::{InstanceState, InstanceValues, ServiceContents, SetInstanceHealth};
+use muster_api::codes::RESOURCE_NOT_FOUND;
+use muster_api::naming::{
+    InstanceParams, InstanceState, InstanceValues, RemoveOverrides, ServiceContents, SetInstanceHealth,
+};
 use muster_api::sites::ListSiteCopies;
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
@@ -59,6 +62,7 @@ pub(crate) enum Command {
     /// Show an instance to consumers again
     ///
     /// Removes the override that `disable` set, so that the client can disable itself again.
+    /// It also does so while the instance is not registered, for the next one at its address.
     /// Only an instance that was registered as disabled gets an override.
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
@@ -384,7 +388,11 @@ async fn ensure_all_see(
 
 async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
-    let state = client.existing(client.current_state_with_overrides().await?)?;
+    let state = client.current_state_with_overrides().await?;
+    if remove_leftover(arguments, &client, state.as_ref(), &[OverrideField::Enabled]).await? {
+        return Ok(());
+    }
+    let state = client.existing(state)?;
     let instance = arguments.find(&client, &state)?;
     let needs_override = !instance.registered.as_ref().unwrap_or(&instance.values).enabled;
     let request = if needs_override {
@@ -432,15 +440,49 @@ async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failur
 
 async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
-    let state = client.existing(client.current_state_with_overrides().await?)?;
-    let instance = arguments.find(&client, &state)?;
+    let state = client.current_state_with_overrides().await?;
     let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
+    if remove_leftover(arguments, &client, state.as_ref(), fields).await? {
+        return Ok(());
+    }
+    let state = client.existing(state)?;
+    let instance = arguments.find(&client, &state)?;
     client.send(&Request::remove_overrides(instance, fields)).await?;
-    let names = fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(", ");
     print_line(&format!(
-        "Reset {} in {} to its registered values: {names}.",
+        "Reset {} in {} to its registered values: {}.",
         arguments.label(),
-        client.label()
+        client.label(),
+        field_names(fields, ", ")
     ));
     Ok(())
+}
+
+fn field_names(fields: &[OverrideField], separator: &str) -> String {
+    fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(separator)
+}
+
+/// Removes the overrides that have outlived an instance. Returns whether it is absent and had any.
+async fn remove_leftover(
+    arguments: &InstanceArgs,
+    client: &ServiceClient<'_>,
+    state: Option<&ServiceContents>,
+    fields: &[OverrideField],
+) -> Result<bool, Failure> {
+    if state.is_some_and(|state| !arguments.matching(state).is_empty()) {
+        return Ok(false);
+    }
+    let (ip, port) = arguments.address.clone();
+    let instance =
+        InstanceParams { service: client.service(), ip, port, cluster_name: arguments.cluster.clone() };
+    match client.server.call(&RemoveOverrides { instance, fields: Some(field_names(fields, ",")) }).await {
+        Err(failure) if failure.error.has_code(RESOURCE_NOT_FOUND) => return Ok(false),
+        result => result?,
+    };
+    print_line(&format!(
+        "{} is not registered in {}. Its next registration applies without these overrides: {}.",
+        arguments.label(),
+        client.label(),
+        field_names(fields, ", ")
+    ));
+    Ok(true)
 }

@@ -563,6 +563,7 @@ impl NamingHandle {
     ///
     /// No command clears a single field, so this replaces the overlay that it has read. An update of the same
     /// instance between the read and the write is overwritten, as by [`Self::set_overlay`].
+    /// Returns whether there was one to remove.
     ///
     /// # Errors
     /// [`WriteError`].
@@ -571,14 +572,14 @@ impl NamingHandle {
         service: ServiceKey,
         metadata_id: String,
         fields: Vec<OverrideField>,
-    ) -> Result<(), WriteError> {
+    ) -> Result<bool, WriteError> {
         let _lock = self.edit_locks.lock(&service).await;
         self.store.read_barrier().await?;
         let key = service.clone();
         let id = metadata_id.clone();
         match self.step(move |naming, _| naming.overlay_without(&key, &id, &fields)).await? {
-            Some(overlay) => self.set_overlay(service, metadata_id, overlay).await,
-            None => Ok(()),
+            Some(overlay) => self.set_overlay(service, metadata_id, overlay).await.map(|()| true),
+            None => Ok(false),
         }
     }
 

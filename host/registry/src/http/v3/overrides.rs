@@ -6,6 +6,7 @@ use crate::http::ops::{catch_up, instance};
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, reply};
 use muster_api::naming::RemoveOverrides;
+use muster_core::instance::Instance;
 use muster_core::naming::OverrideField;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
@@ -28,7 +29,11 @@ async fn remove(call: &Call<'_>) -> HttpResult {
         None => OverrideField::ALL.to_vec(),
     };
     catch_up::with_instance(call, &service).await?;
-    let id = instance::find(call, &service)?.metadata_id();
-    call.app.naming.remove_overrides(service, id, fields).await?;
+    let (ip, port) = forms::address(call)?;
+    let id = Instance::metadata_id_of(ip, port, forms::cluster(call));
+    // Overrides outlive their instance, and would apply to the next one at its address.
+    if !call.app.naming.remove_overrides(service.clone(), id, fields).await? {
+        instance::find(call, &service)?;
+    }
     Ok(reply::data_ok())
 }
