@@ -1,9 +1,10 @@
 //! The leader decides drains one at a time, whichever members receive them.
 
-use muster_tests::Cluster;
 use muster_tests::cli::muster_at;
-use muster_tests::observe::{ports_strong, wait_all_up, wait_for_leader};
+use muster_tests::observe::{ELECTION_TIMEOUT, ports_strong, wait_all_up, wait_for_leader};
 use muster_tests::requests::register;
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, eventually};
 use std::sync::Barrier;
 
 fn start() -> Cluster {
@@ -38,6 +39,26 @@ fn simultaneous_drains_through_all_members_leave_one_instance() {
         assert_eq!(statuses.map(|(status, _)| status), [200, 200, 200, 200, 200, 409]);
         for service in &services {
             assert_eq!(ports_strong(cluster.node(0), service), [statuses[5].1]);
+        }
+    }
+}
+
+#[test]
+fn a_drain_names_full_disks_at_every_member() {
+    let cluster = start();
+    (1..=2).for_each(|port| register(cluster.node(0), "orders", "127.0.0.1", port, "&ephemeral=false"));
+    // Less than the reserve that a node keeps.
+    (0..3).for_each(|member| cluster.node(member).limit_file_growth(Some(32 << 20)));
+    for member in 0..3 {
+        let node = cluster.node(member);
+        eventually(ELECTION_TIMEOUT, || {
+            let reply = node.post("/nacos/v1/cs/configs?dataId=a&group=G&content=x");
+            ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
+        });
+        for flags in [&[][..], &["--force"]] {
+            let (code, output) = muster_at(node, &[&["instance", "drain", "127.0.0.1:1"], flags].concat());
+            assert!(code == Some(1) && output.contains("no room for more durable data"), "{output}");
+            assert!(!output.contains("quorum"), "{output}");
         }
     }
 }

@@ -62,7 +62,10 @@ async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, A
                 let text = format!("{effect}, because {}", describe_refusals(&refusals));
                 return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
             }
-            DrainOutcome::Failed(text, cause) if elapsed >= RETRY_TIMEOUT => {
+            // Retrying frees no disk, and would outlast the caller, who then cannot learn the cause.
+            DrainOutcome::Failed(text, cause)
+                if elapsed >= RETRY_TIMEOUT || cause == Some(ErrorReason::DiskFull) =>
+            {
                 return Err(unfinished(&text, cause));
             }
             DrainOutcome::Committed if elapsed >= RETRY_TIMEOUT => {
