@@ -83,7 +83,7 @@ fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
         let ServerAddress { address, cluster_name } = ServerAddress::from_id(id);
         let [cluster, address] = [&cluster_name, &address].map(|text| shell::quote(text));
         warn(format!(
-            "to undo, once it is registered: muster instance enable --cluster {cluster} {service} {address}"
+            "to undo, once the node runs: muster instance enable --cluster {cluster} {service} {address}"
         ));
     }
 }
@@ -129,7 +129,7 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
     };
     let plugins = if progress.plugins.files == 0 { "" } else { "\nInstalled plugins were restored too." };
     let logins = if progress.secrets.is_some() {
-        "Clients stay logged in. Logins that ended after the backup are valid again."
+        "Clients stay logged in. Logins that ended after the backup are valid again, so end them again."
     } else {
         "All logins have ended; --keep-logins would keep them. `muster status` lists the refused clients."
     };
@@ -140,6 +140,7 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
     };
     format!(
         "Restored {rows} rows, {from}.{plugins}{keys}\n{logins}{lists}\n\
+         Users and API keys that you removed after the backup work again, so remove them again.\n\
          Node {node} is the only member of the new group {group}.\n\
          Now start it on {}. Start the other members of the new cluster with empty data directories; they \
          replicate all data from it.",
