@@ -109,6 +109,9 @@ fn lists(list: Option<&ListPresence>) -> String {
         Some(ListPresence { left_out_by: Some(ListStepKind::HeldBack), .. }) => {
             "not shown: held back until its first pass".into()
         }
+        Some(ListPresence { left_out_by: Some(ListStepKind::Sites), .. }) => {
+            "not shown: another site takes the calls".into()
+        }
         Some(ListPresence { left_out_by: Some(step), .. }) => format!("not shown: {}", step.as_str()),
         _ => "not published yet".into(),
     }
