@@ -439,7 +439,7 @@ fn change_that_a_listener_could_not_read_is_announced_after_a_grant() {
 }
 
 #[test]
-fn removing_a_user_names_the_keys_that_it_has_created() {
+fn removing_a_user_names_the_keys_and_users_that_it_has_created() {
     let node = start_with_auth(Config::new());
     let admin = UserSession::admin(&node);
     let lee = admin.create_user("lee", &[]);
@@ -453,11 +453,11 @@ fn removing_a_user_names_the_keys_that_it_has_created() {
     };
     muster(&admin, "access user promote lee");
     muster(&lee, "access key add lees --allow prod:*:*=rw");
+    lee.create_user("batch", &[]);
     for line in ["access user demote lee", "access user remove lee"] {
-        assert!(
-            muster(&admin, line).contains("lee has created the API key lees, which stays valid"),
-            "{line}"
-        );
+        let warnings = muster(&admin, line);
+        assert!(warnings.contains("lee has created the API key lees, which stays valid"), "{warnings}");
+        assert!(warnings.contains("lee has created the local user batch "), "{warnings}");
     }
 }
 

@@ -237,6 +237,12 @@ fn people_and_groups_are_not_confused_with_others_of_the_same_name() {
     assert_eq!(read(&jsmith, "dev"), 403);
     let (code, output) = run_with_password(&node, &["access", "user", "remove", "jsmith"], "");
     assert!(code == Some(1) && output.contains("The person's groups: cn="), "without a login: {output}");
+
+    admin.create_user("jsmith", &[]);
+    let (_, output) = run_with_password(&node, &["access", "logout", "ldap:jsmith"], "");
+    assert!(output.contains("the local user jsmith keeps its access"), "{output}");
+    let (code, output) = run_with_password(&node, &["access", "user", "remove", "jsmith"], "");
+    assert!(code == Some(0) && output.contains("ldap:jsmith can log in at the provider"), "{output}");
 }
 
 #[test]

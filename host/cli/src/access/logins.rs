@@ -1,16 +1,12 @@
 //! `muster access logins` and `muster access logout`.
 
-use super::SINGLE_PAGE;
-use super::audit::PAGE_SIZE;
+use super::credentials;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date, rows};
 use crate::{Failure, print_line, warn};
-use muster_api::access::{
-    AuditChange, EndLogins, EndedLogins, ListAuditEntries, ListKeys, ListLogins, ListUsers, ProviderLogin,
-};
+use muster_api::access::{EndLogins, EndedLogins, ListLogins, ProviderLogin};
 use muster_base::escape;
-use muster_core::access::{Provider, is_group};
-use std::collections::BTreeSet;
+use muster_core::access::Provider;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {
@@ -76,69 +72,8 @@ impl EndArgs {
             ));
         }
         let accounts = logins.iter().map(|login| &login.account).chain([&self.account]);
-        let accounts: Vec<_> = accounts.map(|account| account.to_lowercase()).collect();
-        self.warn_of_keys(&accounts).await;
-        if let Err(reason) = self.warn_of_users(&accounts).await {
-            warn(format!("cannot check for local users that this person has created: {reason}"));
-        }
+        let accounts: Vec<_> = accounts.map(String::as_str).collect();
+        credentials::warn_of_remaining(&self.server, &accounts).await;
         Ok(())
     }
-
-    /// Names the local users whose password the person has chosen, according to the audit log.
-    async fn warn_of_users(&self, accounts: &[String]) -> Result<(), Failure> {
-        let users = self.server.call(&ListUsers { username: None, page: SINGLE_PAGE }).await?.data;
-        let names = users.page_items.into_iter().map(|user| user.username);
-        let mut untraced: BTreeSet<_> = names.filter(|name| !is_group(name)).collect();
-        let kind = Some("user".into());
-        let mut request = ListAuditEntries { kind, size: Some(PAGE_SIZE), ..ListAuditEntries::default() };
-        while !untraced.is_empty() {
-            let newest_first = self.server.call(&request).await?.data;
-            for entry in &newest_first {
-                let actor = entry.by.as_deref().unwrap_or_default();
-                for user in entry.altered.iter().filter_map(|change| user_given_password(change, actor)) {
-                    if untraced.remove(user) && accounts.contains(&actor.to_lowercase()) {
-                        warn(format!(
-                            "{actor} has created the local user {user} or set its password, which a logout \
-                             does not change: set a new one, or remove the user (see `muster access user`)"
-                        ));
-                    }
-                }
-            }
-            if newest_first.len() < PAGE_SIZE {
-                break;
-            }
-            request.before = newest_first.last().map(|entry| entry.number);
-        }
-        if !untraced.is_empty() {
-            let names = Vec::from_iter(untraced).join(", ");
-            warn(format!("the audit log does not show who created these local users: {names}"));
-        }
-        Ok(())
-    }
-
-    /// Names the API keys that the person has created, and so may still have.
-    async fn warn_of_keys(&self, accounts: &[String]) {
-        let keys = match self.server.call(&ListKeys {}).await {
-            Ok(keys) => keys.data,
-            Err(reason) => return warn(format!("cannot check for API keys of this person: {reason}")),
-        };
-        for key in keys {
-            if let Some(creator) = key.created_by.filter(|name| accounts.contains(&name.to_lowercase())) {
-                warn(format!(
-                    "{creator} has created the API key {}, which a logout does not revoke: replace it, and \
-                     use `muster access key remove`",
-                    key.name
-                ));
-            }
-        }
-    }
-}
-
-/// Returns the user to which `actor` gave a password in `change`.
-///
-/// A user's change of its own password does not count, because its creator could have made that too.
-fn user_given_password<'a>(change: &'a AuditChange, actor: &str) -> Option<&'a str> {
-    let user = change.object.name.as_deref().filter(|_| change.object.kind == "user" && change.is)?;
-    let is_reset = user != actor && change.fields.iter().any(|field| field.name == "password");
-    (!change.was || is_reset).then_some(user)
 }

@@ -1,6 +1,7 @@
 //! `muster access`, `muster login` and `muster audit`: access control and the audit log.
 
 mod audit;
+mod credentials;
 mod disconnect;
 mod key;
 pub(crate) mod lockouts;

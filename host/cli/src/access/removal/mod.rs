@@ -6,7 +6,7 @@
 
 mod names;
 
-use super::{SINGLE_PAGE, resources};
+use super::{SINGLE_PAGE, credentials, resources};
 use crate::node_api::NodeClient;
 use crate::{Failure, print_line, warn};
 use http::StatusCode;
@@ -163,17 +163,14 @@ async fn ensure_no_key(server: &NodeClient, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns of the API keys that the user `name` has created. They have permissions of their own.
-async fn warn_of_keys(server: &NodeClient, name: &str) {
-    let keys = match server.call(&ListKeys {}).await {
-        Ok(keys) => keys.data,
-        Err(reason) => return warn(format!("cannot check for API keys that {name} has created: {reason}")),
-    };
-    for key in keys.iter().filter(|key| key.created_by.as_deref() == Some(name)) {
+/// Warns if a provider has a person with the name of a removed user. In LDAP, that user kept them from logging in.
+async fn warn_of_namesake(server: &NodeClient, name: &str) {
+    if let Some(account) = names::person(server, name).await {
+        let groups = names::groups_of(server, &account).await;
+        let groups = groups.map(|groups| format!(" ({groups})")).unwrap_or_default();
         warn(format!(
-            "{name} has created the API key {}, which stays valid: replace it, and use `muster access key \
-             remove`",
-            key.name
+            "{account} can log in at the provider, and has the roles of their groups{groups}. If it is the same \
+             person, disable that account, and then run `muster access logout {account}`"
         ));
     }
 }
@@ -193,10 +190,11 @@ pub(super) async fn remove_user(server: &NodeClient, name: &str) -> Result<(), F
     ensure_gone(server, name, had_row, &after.users, "roles").await?;
     if had_row {
         print_line(&format!("Removed user {name}."));
+        warn_of_namesake(server, name).await;
     } else {
         warn(format!("there is no user {name}, so nothing was changed; see `muster access user list`"));
     }
-    warn_of_keys(server, name).await;
+    credentials::warn_of_remaining(server, &[name]).await;
     Ok(())
 }
 
@@ -216,7 +214,7 @@ pub(super) async fn demote(server: &NodeClient, name: &str) -> Result<(), Failur
              list`"
         ));
     }
-    warn_of_keys(server, name).await;
+    credentials::warn_of_remaining(server, &[name]).await;
     Ok(())
 }
 
