@@ -43,6 +43,7 @@ struct ReloadRecord {
     finished: u64,
     errors: Vec<String>,
     need_restart: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl ReloadRecord {
@@ -75,6 +76,7 @@ impl ReloadFile {
         self.record.finished = self.record.started;
         self.record.errors = outcome.errors;
         self.record.need_restart = outcome.need_restart;
+        self.record.warnings = outcome.warnings;
         self.write();
     }
 
@@ -123,6 +125,7 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
     let Some(record) = runtime()?.block_on(waiting).ok().flatten() else {
         return Err(Failure::failed("the node has reported no result of the reload; see its log"));
     };
+    record.warnings.iter().for_each(warn);
     if !record.need_restart.is_empty() {
         warn(format!("these changed settings need a restart: {}", record.need_restart.join(", ")));
     }

@@ -11,6 +11,7 @@ use muster_tests::wait::ensure;
 use muster_tests::webhook::Receiver;
 use muster_tests::{Config, Node, Request, eventually};
 
+const PASSWORD_COMMAND: &str = "muster access user password nacos";
 const SUCCEEDED: &str = "reloaded the settings";
 const FAILED: &str = "the reload is incomplete";
 const METRIC: &str = "muster_last_reload_successful";
@@ -188,14 +189,14 @@ fn every_secret_and_certificate_is_applied_or_named_as_needing_a_restart() {
     write_secret("keys", 2);
     eventually(secs(60.0), || {
         let log = node.log();
-        let counts =
-            ["its setting needs a restart", "send SIGHUP to use it"].map(|text| log.matches(text).count());
-        ensure(counts == [start_only.len(), 1] && !log.contains("reloaded a secret"), || log)
+        let counts = ["its setting needs a restart", PASSWORD_COMMAND, "send SIGHUP to use it"]
+            .map(|text| log.matches(text).count());
+        ensure(counts == [start_only.len() - 1, 1, 1] && !log.contains("reloaded a secret"), || log)
     });
     let log = reload(&mut node, settings.clone(), SUCCEEDED);
-    let keys =
-        "access.bootstrap-password, access.nacos-token-secret, cluster.previous-secret, cluster.secret";
+    let keys = "access.nacos-token-secret, cluster.previous-secret, cluster.secret";
     assert!(log.lines().any(|line| line.contains("need a restart") && line.contains(keys)), "{log}");
+    assert_eq!(log.matches("bootstrap-password").count(), log.matches(PASSWORD_COMMAND).count(), "{log}");
     assert_eq!(distrusts(&node), [false; 2]);
 
     old.write("ca.pem", "no certificate");

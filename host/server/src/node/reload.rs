@@ -97,6 +97,11 @@ struct PreparedSettings {
     keyring: Keyring,
 }
 
+pub(super) const BOOTSTRAP_PASSWORD_KEY: &str = "access.bootstrap-password";
+/// Replaces the advice to restart, which would leave the previous password valid.
+pub(super) const BOOTSTRAP_PASSWORD_ADVICE: &str = "access.bootstrap-password has changed, but only a start \
+    without any administrator uses it. To change the password, run `muster access user password nacos`";
+
 /// The result of a reload.
 pub struct ReloadOutcome {
     /// The settings that are in use afterwards.
@@ -105,6 +110,8 @@ pub struct ReloadOutcome {
     pub errors: Vec<String>,
     /// The changed keys that apply only after a restart.
     pub need_restart: Vec<String>,
+    /// Changes that have no effect, even after a restart.
+    pub warnings: Vec<String>,
 }
 
 impl SettingsReloader {
@@ -118,12 +125,23 @@ impl SettingsReloader {
         let mut failure = None;
         let mut errors = Vec::new();
         let applied = async { self.apply(self.prepare().await?).await }.await;
-        let need_restart = applied.unwrap_or_else(|error| {
+        let mut need_restart = applied.unwrap_or_else(|error| {
             tracing::error!(%error, "failed to reload settings; keeping the previous values");
             failure = Some("its settings were rejected");
             errors.push(format!("the node keeps its previous settings: {error}"));
             Vec::new()
         });
+        let mut warnings = Vec::new();
+        if need_restart.extract_if(.., |key| key == BOOTSTRAP_PASSWORD_KEY).count() > 0 {
+            tracing::warn!("{BOOTSTRAP_PASSWORD_ADVICE}");
+            warnings.push(BOOTSTRAP_PASSWORD_ADVICE.to_owned());
+        }
+        if !need_restart.is_empty() {
+            tracing::warn!(
+                keys = need_restart.join(", "),
+                "changed settings need a restart (or, for [lookup], `muster lookup switch`)"
+            );
+        }
         let settings = self.current.load_full();
         let certificates = [
             unexpired(setup::grpc_tls(&settings), &self.clock).map(|tls| self.tls.grpc.replace(tls)),
@@ -141,7 +159,7 @@ impl SettingsReloader {
             None => tracing::info!("reloaded the settings and certificates"),
             Some(_) => tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again"),
         }
-        ReloadOutcome { settings, errors, need_restart }
+        ReloadOutcome { settings, errors, need_restart, warnings }
     }
 
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
@@ -207,12 +225,6 @@ impl SettingsReloader {
         let SettingsChanges { reloadable, need_restart } = changes;
         if !reloadable.is_empty() {
             tracing::info!(keys = reloadable.join(", "), "applied changed settings");
-        }
-        if !need_restart.is_empty() {
-            tracing::warn!(
-                keys = need_restart.join(", "),
-                "changed settings need a restart (or, for [lookup], `muster lookup switch`)"
-            );
         }
         Ok(need_restart)
     }

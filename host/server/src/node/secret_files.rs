@@ -1,5 +1,6 @@
 //! Reloads secrets when their files change. Kubernetes, for one, replaces tokens without sending a signal.
 
+use super::reload::{BOOTSTRAP_PASSWORD_ADVICE, BOOTSTRAP_PASSWORD_KEY};
 use muster_base::secret::Secret;
 use muster_base::tasks::Tasks;
 use muster_settings::plugin_secrets::{SecretFileWatcher, SecretStore, parse_reference};
@@ -36,7 +37,11 @@ pub(super) fn watch(tasks: &Tasks, secrets: SecretStore, settings: CurrentSettin
 fn log_change(settings: &Settings, secret: &str) {
     let refers_to_it = |setting: &Secret| parse_reference(setting.reveal()) == Some(secret);
     if let Some((key, _)) = settings.start_secrets().find(|(_, setting)| refers_to_it(setting)) {
-        tracing::warn!(secret, key, "the file of a secret changed, and its setting needs a restart");
+        if key == BOOTSTRAP_PASSWORD_KEY {
+            tracing::warn!(secret, "{BOOTSTRAP_PASSWORD_ADVICE}");
+        } else {
+            tracing::warn!(secret, key, "the file of a secret changed, and its setting needs a restart");
+        }
     } else if settings.config.encryption.keys.iter().any(refers_to_it) {
         tracing::warn!(secret, "the file of an encryption key changed; send SIGHUP to use it");
     } else {
