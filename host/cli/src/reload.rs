@@ -7,7 +7,7 @@ use super::{Failure, arguments, check_config, exit, print_line, runtime, warn};
 use crate::output::OutputArgs;
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_server::node::ReloadOutcome;
-use muster_settings::discover_data_dir;
+use muster_settings::{default_file, discover_data_dir};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -114,6 +114,11 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
     kill_process(*pid, Signal::HUP)
         .map_err(|error| Failure::failed(format!("cannot send SIGHUP to process {number}: {error}")))?;
     let Some((path, before)) = path.zip(before) else {
+        if config.is_none() && default_file().is_none() {
+            return Err(Failure::failed(
+                "sent SIGHUP, but the node's result is only in its log; name its settings file with --config",
+            ));
+        }
         // After an upgrade of the package, the previous release runs until it is restarted.
         warn(
             "sent SIGHUP, but the node's result is only in its log: it runs an older release, or the \
