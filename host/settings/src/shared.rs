@@ -40,6 +40,8 @@ impl Settings {
         let ldap = access.ldap.as_ref().map(|ldap| {
             [&ldap.base, &ldap.user_filter, &ldap.name_attribute, &ldap.group_base, &ldap.group_filter]
         });
+        // Likewise for another site.
+        let sites: BTreeMap<_, _> = self.sites.iter().map(|site| (&site.name, &site.scope)).collect();
         let values: &[(&str, &dyn Debug)] = &[
             ("access.clients", &access.clients),
             ("access.administration", &access.administration),
@@ -74,6 +76,7 @@ impl Settings {
             ("subscriber", &self.subscribers),
             ("[[hook]]", &hooks.collect::<BTreeMap<_, _>>()),
             ("[[validator]]", &self.validators),
+            ("[[site]]", &sites),
             ("compat.client", &self.compat.client),
             ("compat.admin", &self.compat.admin),
             ("compat.console", &self.compat.console),
@@ -109,6 +112,13 @@ mod tests {
         let validator = "[[validator]]\nplugin = 'json-schema'\n";
         assert_eq!(differing("", validator), ["[[validator]]"]);
         assert_eq!(differing(validator, &format!("{validator}mode = 'refuse'")), ["[[validator]]"]);
+        let site = |url: &str, service: &str| {
+            format!("[[site]]\nname = 'east'\nurls = ['{url}']\nnamespace = 'prod'\nservice = '{service}'")
+        };
+        let first = site("https://a/nacos", "pay-*");
+        assert_eq!(differing(&first, &site("https://b/nacos", "pay-*")), [""; 0]);
+        assert_eq!(differing(&first, &site("https://a/nacos", "*")), ["[[site]]"]);
+        assert_eq!(differing(&first, ""), ["[[site]]"]);
     }
 
     #[test]
