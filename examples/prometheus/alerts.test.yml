@@ -660,3 +660,26 @@ tests:
               runbook: operations/sites.html#when-a-site-is-silent
               description: Callers no longer move there when their instances fail here. Run `muster site list` for the cause.
       - {eval_time: 3m, alertname: MusterSiteSilent, exp_alerts: []}
+
+  - name: a site that responds has no copies
+    interval: 1m
+    input_series:
+      - series: muster_site_copies{instance="a", site="east"}
+        values: 0x6 3
+      - series: muster_site_age_seconds{instance="a", site="east"}
+        values: 1x7
+      - series: muster_site_copies{instance="a", site="silent"}
+        values: 0x7
+      - series: muster_site_age_seconds{instance="a", site="silent"}
+        values: 0+60x7
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MusterSiteEmpty, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MusterSiteEmpty
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, site: east}
+            exp_annotations:
+              summary: a gets no instances from the site east
+              runbook: operations/sites.html#choose-the-scope
+              description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
+      - {eval_time: 7m, alertname: MusterSiteEmpty, exp_alerts: []}

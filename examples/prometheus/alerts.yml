@@ -263,6 +263,15 @@ groups:
           runbook: operations/sites.html#when-a-site-is-silent
           description: Callers no longer move there when their instances fail here. Run `muster site list` for the cause.
 
+      - alert: MusterSiteEmpty
+        expr: muster_site_copies == 0 and muster_site_age_seconds <= 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gets no instances from the site {{ $labels.site }}"
+          runbook: operations/sites.html#choose-the-scope
+          description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
+
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5
         for: 5m
