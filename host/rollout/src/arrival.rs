@@ -17,11 +17,20 @@ const MAX_WAIT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl RolloutHandle {
+    fn notice_time(&self) -> Duration {
+        if self.0.directory.load().path.as_os_str().is_empty() { Duration::ZERO } else { NOTICE_TIME }
+    }
+
+    /// Returns once a file that has just been copied would be the candidate. A decision that does not wait
+    /// would apply to the version that the file replaces.
+    pub(crate) async fn await_copied_files(&self) {
+        sleep(self.notice_time()).await;
+    }
+
     /// Returns once `host` has the plugin, or nothing suggests any more that it is on its way.
     pub async fn await_plugin(&self, host: &PluginHost, kind: PluginKind, name: &str) {
         let started = Instant::now();
-        let has_directory = !self.0.directory.load().path.as_os_str().is_empty();
-        let mut deadline = if has_directory { started + NOTICE_TIME } else { started };
+        let mut deadline = started + self.notice_time();
         while host.active(kind, name).is_none() && started.elapsed() < MAX_WAIT {
             let views = self.views();
             if views.iter().any(|view| view.presence.is_arriving && view.kind == kind && view.name == name) {

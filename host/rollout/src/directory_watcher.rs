@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// Interval between scans. A file that is unchanged between two scans counts as complete, so a new one is
 /// noticed within two intervals.
@@ -21,9 +21,12 @@ const MAX_REASON_CHARS: usize = 1_000;
 #[derive(Debug, PartialEq)]
 struct FileStamp {
     size: u64,
-    modified: Option<SystemTime>,
-    /// Mode, owner and group, whose change can make the file readable.
-    access: [u32; 3],
+    inode: u64,
+    /// Seconds and nanoseconds of the last change of its content, mode or owner. Unlike the time of its
+    /// modification, no archive can set it.
+    changed: (i64, i64),
+    /// The mode, because two changes can fall into one tick of the clock.
+    mode: u32,
 }
 
 /// Tracks the files in the plugin directory.
@@ -122,8 +125,8 @@ impl DirectoryWatcher {
 
 fn stamp(path: &Path) -> Option<FileStamp> {
     let found = fs::metadata(path).ok()?;
-    let access = [found.mode(), found.uid(), found.gid()];
-    Some(FileStamp { size: found.len(), modified: found.modified().ok(), access })
+    let changed = (found.ctime(), found.ctime_nsec());
+    Some(FileStamp { size: found.len(), inode: found.ino(), changed, mode: found.mode() })
 }
 
 #[cfg(test)]
@@ -154,6 +157,16 @@ mod tests {
         fs::set_permissions(directory.path().join("own.wasm"), fs::Permissions::from_mode(0o444)).unwrap();
         watcher.scan();
         assert_eq!(watcher.scan().len(), 1, "it may have become readable");
+
+        // As a reproducible archive is unpacked.
+        let modified = fs::metadata(directory.path().join("own.wasm")).unwrap().modified().unwrap();
+        put("new", "two");
+        let new = fs::File::open(directory.path().join("new")).unwrap();
+        new.set_modified(modified).unwrap();
+        new.set_permissions(fs::Permissions::from_mode(0o444)).unwrap();
+        fs::rename(directory.path().join("new"), directory.path().join("own.wasm")).unwrap();
+        watcher.scan();
+        assert_eq!(watcher.scan().len(), 1, "it has the same size and time");
     }
 
     #[test]

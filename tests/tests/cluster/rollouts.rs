@@ -486,6 +486,30 @@ fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
 }
 
 #[test]
+fn commands_right_after_a_copy_concern_the_copied_version() {
+    let (directory, servers) = (TempDir::new().expect("a temporary directory"), [Redis::start(REPLICA)]);
+    let config = timers(Config::new(), "500ms");
+    let node = Node::with(config.text("plugins", "directory", &directory.path().to_string_lossy()));
+    let plugin = Plugin::new('a', [&node]);
+    let copy_and_install = |variant: &str| {
+        plugin.write(directory.path(), variant);
+        plugin.install(variant)
+    };
+    assert_eq!(plugin.outcome(&copy_and_install("substring")).0, "active");
+    plugin.register(&servers);
+    plugin.wait_recorded(&[("passed", "role")]);
+    let paused = copy_and_install("fixed");
+    assert_eq!(plugin.outcome(&paused).0, "paused");
+
+    plugin.write(directory.path(), "next");
+    plugin.command("accept?");
+    let status = plugin.wait(|status| status["rollout"].is_null());
+    let versions = status["versions"].as_array().expect("versions");
+    let replaced = versions.iter().find(|version| version["sha256"] == paused).expect("the paused version");
+    assert_eq!(replaced["state"], "withdrawn", "{status:#}");
+}
+
+#[test]
 fn restart_keeps_the_recorded_failures_and_every_paused_candidate() {
     let (mut node, servers) = (Node::with(settings(Config::new(), "500ms")), [Redis::start(LOADING)]);
     for letter in ['a', 'b'] {

@@ -117,8 +117,16 @@ async fn install(
     let identity = package.component.identity();
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
     let digests = package.digests();
-    let install = RolloutRequest::Install { package: Box::new(package), approved: request.approve };
-    execute(call.app, identity, install).await?;
+    let install =
+        || RolloutRequest::Install { package: Box::new(package.clone()), approved: request.approve.clone() };
+    match execute(call.app, identity.clone(), install()).await {
+        // An untrusted upload may select a file in the directory.
+        Err(RolloutError::NotTrusted { .. }) => {
+            call.app.rollouts.await_copied_files().await;
+            execute(call.app, identity, install()).await?;
+        }
+        result => result?,
+    }
     Ok(InstalledPlugin {
         sha256: digests.component,
         manifest_sha256: digests.manifest,
@@ -164,6 +172,9 @@ async fn submit(
     request: RolloutRequest,
 ) -> Result<String, ApiError> {
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &plugin.name))?;
+    if matches!(request, RolloutRequest::Accept | RolloutRequest::Promote { .. }) {
+        call.app.rollouts.await_copied_files().await;
+    }
     let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
     execute(call.app, identity, request).await?;
     Ok("ok".into())
