@@ -307,3 +307,21 @@ fn an_isolated_member_lists_no_primary_once_it_sees_a_failure_or_a_promotion() {
         assert_last(&mut world, &[primary]);
     }
 }
+
+#[test]
+fn an_isolated_member_that_cannot_see_the_promotion_does_not_list_the_former_primary_again() {
+    let mut world = with_primary_a();
+    let member = world.prober_of(A);
+    world.isolate_member(member);
+    world.lose_route(member, B);
+    world.wait(MINUTE);
+    world.set_server(A, Stopped);
+    world.wait(A_WHILE);
+    world.set_server(B, Writable);
+    world.wait(A_WHILE);
+    assert_eq!(world.writers_at((member + 1) % 3).unwrap(), [B]);
+
+    world.set_server(A, Writable);
+    world.wait(A_WHILE);
+    assert_eq!(world.writers_at(member).unwrap(), NOTHING);
+}

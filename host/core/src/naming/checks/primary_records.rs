@@ -27,16 +27,7 @@ pub(super) struct LocalRecord {
     waits: BTreeMap<String, (StandingWait, Millis)>,
     absent_since: BTreeMap<String, Millis>,
     /// The admitted servers that get no writers here, because this member could not report what it saw.
-    pub doubts: BTreeMap<String, Doubt>,
-}
-
-/// Why a member without a quorum gives an admitted server no writers, weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Doubt {
-    /// It fails here.
-    Failing,
-    /// It may have lost the record, so its next pass changes nothing.
-    Replaced,
+    pub doubts: BTreeSet<String>,
 }
 
 impl LocalRecord {
@@ -94,7 +85,7 @@ impl HealthChecks {
         service: &ServiceKey,
     ) -> Option<PrimaryRules<'_, impl Fn(&str) -> bool + use<'_>>> {
         let local = self.primaries.by_service.get(service)?;
-        Some(PrimaryRules::new(&local.record, |server: &str| local.doubts.contains_key(server)))
+        Some(PrimaryRules::new(&local.record, |server: &str| local.doubts.contains(server)))
     }
 
     /// Follows a committed record. The servers that it newly admits or rejects are probed at once, so that
@@ -132,7 +123,7 @@ impl HealthChecks {
         };
         let waits = record.servers().keys().filter_map(wait_since).collect();
         let mut local = LocalRecord { record, waits, ..previous };
-        local.doubts.retain(|server, _| local.record.admits(server));
+        local.doubts.retain(|server| local.record.admits(server));
         self.primaries.by_service.insert(service.key.clone(), local);
         self.primaries.due.insert(service.key.clone());
     }

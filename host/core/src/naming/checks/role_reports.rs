@@ -1,7 +1,6 @@
 //! Reports what probes see of the servers of a service with a [recorded primary](crate::primary), and fails
 //! the writable servers that the record does not admit.
 
-use super::primary_records::Doubt;
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
@@ -123,31 +122,26 @@ impl HealthChecks {
     }
 
     /// A member that cannot report what it sees gives no writers to a server that may have lost the record.
+    /// A later pass changes nothing: the others may have recorded a successor that this member cannot reach.
     fn update_doubts(
         &mut self,
         subject: Subject<'_>,
         record: &PrimaryRecord,
         observation: ServerObservation,
     ) {
-        let is_cut_off = self.cut_off_since.is_some();
+        if self.cut_off_since.is_none() {
+            return;
+        }
         let Some(local) = self.primaries.by_service.get_mut(subject.service.key) else { return };
         let server = subject.instance.metadata_id();
-        let before = local.doubts.clone();
+        let before = local.doubts.len();
         let standing = record.servers().get(&server).map(|known| known.standing);
-        if record.admits(&server) && observation.can_take_writes() {
-            local.doubts.retain(|doubted, doubt| *doubted != server || *doubt == Doubt::Replaced);
-        } else if is_cut_off && record.admits(&server) {
-            let has_successor = record.rivals().any(|(_, rival)| rival.standing == ServerStanding::Promoted);
-            local.doubts.entry(server).or_insert(if has_successor {
-                Doubt::Replaced
-            } else {
-                Doubt::Failing
-            });
-        } else if is_cut_off && standing == Some(ServerStanding::Replica) && observation.is_writable() {
-            let admitted = record.servers().keys().filter(|other| record.admits(other));
-            local.doubts.extend(admitted.map(|other| (other.clone(), Doubt::Replaced)));
+        if record.admits(&server) {
+            local.doubts.extend((!observation.can_take_writes()).then_some(server));
+        } else if standing == Some(ServerStanding::Replica) && observation.is_writable() {
+            local.doubts.extend(record.servers().keys().filter(|other| record.admits(other)).cloned());
         }
-        if local.doubts != before {
+        if local.doubts.len() != before {
             self.remasked.push(subject.service.key.clone());
         }
     }

@@ -49,6 +49,8 @@ pub(super) struct Databases {
     /// Whether the check passes replicas, so that writers select by the published role.
     pub(super) passes_replicas: bool,
     pub(super) has_faulty_writes: bool,
+    /// Members, each with the port of a server that it cannot reach.
+    lost_routes: Vec<(usize, u16)>,
     awaits_upgrade: bool,
     /// That of each running member, and its incarnation.
     fitness: BTreeMap<usize, (u64, Fitness)>,
@@ -189,8 +191,8 @@ impl World {
         (0..self.plan.nodes).for_each(|node| self.start_member(node));
     }
 
-    pub(super) fn verdict_of(&self, port: u16) -> Verdict {
-        let (outcome, role) = match self.databases.servers[&port] {
+    pub(super) fn verdict_of(&self, state: Server) -> Verdict {
+        let (outcome, role) = match state {
             Server::Writable => (Outcome::Passed, Some("primary")),
             Server::ReadOnly if self.databases.passes_replicas => (Outcome::Passed, Some("replica")),
             Server::ReadOnly => (Outcome::Failed, Some("replica")),
@@ -202,12 +204,18 @@ impl World {
         Verdict { facts, ..Verdict::from_host(outcome, "simulated", "") }
     }
 
+    /// Lets the probes of one member time out at one server.
+    pub(crate) fn lose_route(&mut self, node: usize, port: u16) {
+        self.databases.lost_routes.push((node, port));
+    }
+
     pub(super) fn probe_database(&mut self, node: usize, job: &ProbeJob) {
         let port = job.target.port;
-        let is_frozen = self.databases.servers[&port] == Server::Frozen;
-        let delay = if is_frozen { PROBE_TIMEOUT } else { 1 + self.up_to(40) };
+        let is_unreachable = self.databases.lost_routes.contains(&(node, port));
+        let state = if is_unreachable { Server::Frozen } else { self.databases.servers[&port] };
+        let delay = if state == Server::Frozen { PROBE_TIMEOUT } else { 1 + self.up_to(40) };
         let incarnation = self.incarnation(node);
-        let event = DatabaseEvent::Probed { node, incarnation, id: job.id, verdict: self.verdict_of(port) };
+        let event = DatabaseEvent::Probed { node, incarnation, id: job.id, verdict: self.verdict_of(state) };
         self.schedule(delay, Event::Database(event));
     }
 

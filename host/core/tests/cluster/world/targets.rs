@@ -155,7 +155,7 @@ impl World {
     /// Returns a node's verdict on a target, with the injected faults.
     fn probe_outcome(&mut self, node: usize, job: &ProbeJob, address: &str) -> Outcome {
         if self.has_databases() {
-            return self.verdict_of(job.target.port).outcome;
+            return self.verdict_of(self.databases.servers[&job.target.port]).outcome;
         }
         let blind = self.plan.blind && self.is_fault_period() && node == 0;
         if address.starts_with(FLEET_IP) && !blind {
