@@ -76,5 +76,6 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
         &format!("restore {backup} --data-dir {data}"),
         0,
         &[&warning, "muster service primary -n public db"],
-    )
+    )?;
+    prints(&node, "service check db --reset", 0, &["TCP reports no role", "-n public db --undo"])
 }

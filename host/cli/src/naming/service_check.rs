@@ -13,8 +13,9 @@ use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_base::shell;
 use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
 use muster_core::check_timing;
+use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::ids::DEFAULT_CLUSTER;
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP, NO_CHECKER};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -127,6 +128,22 @@ pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Optio
     ));
 }
 
+/// Warns if a service with one primary has lost the check that tells its servers apart.
+fn warn_of_lost_roles(client: &ServiceClient<'_>, states: [&ServiceContents; 2], cluster: &str) {
+    let [before, after] = states.map(|state| state.check(cluster).map_or(NO_CHECKER, EffectiveCheck::kind));
+    let reports_no_role = |kind: &str| [NO_CHECKER, "TCP"].contains(&kind);
+    let has_single_primary = states[1].metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true");
+    if has_single_primary && !reports_no_role(before) && reports_no_role(after) {
+        warn(format!(
+            "{} has a single primary, but {after} reports no role: writers can now get replicas and former \
+             primaries. To go back, run `muster service check {}{} --undo`",
+            client.label(),
+            client.arguments(),
+            cluster_argument(cluster),
+        ));
+    }
+}
+
 /// Warns if all instances of a service are in other service clusters.
 fn warn_of_other_clusters(state: &ServiceContents, cluster: &str) {
     let clusters: BTreeSet<_> = state.instances.iter().map(|one| one.cluster_name.as_str()).collect();
@@ -196,6 +213,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     if state.check(cluster).is_some_and(EffectiveCheck::is_stored) {
         warn_of_lost_readiness(&client, before.check(cluster));
     }
+    warn_of_lost_roles(&client, [&before, &state], cluster);
     warn_of_other_clusters(&state, cluster);
     if !all_pass {
         let option = cluster_argument(cluster);
