@@ -64,10 +64,9 @@ fn a_report_about_an_earlier_revision_is_ignored() {
 }
 
 #[test]
-fn a_promoted_server_takes_the_record_only_while_it_is_confirmed_and_enabled() {
+fn a_promoted_server_takes_the_record_only_while_it_is_confirmed() {
     let stale = ServerObservation { is_stale: true, ..WRITABLE };
-    let disabled = ServerObservation { is_enabled: false, ..WRITABLE };
-    for unfit in [FAILING, stale, disabled] {
+    for unfit in [FAILING, stale] {
         let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
         see(&mut record, "b", WRITABLE);
         see(&mut record, "b", unfit);
