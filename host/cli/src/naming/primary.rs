@@ -101,6 +101,9 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
         let writers = match rival {
             RivalServer { is_listed: true, .. } => "yes",
             RivalServer { is_promoted: true, .. } => "once the recorded server fails or is demoted",
+            _ if status.rivals.len() == 1 && status.recorded.is_some() => {
+                "if the recorded server stays read-only for a minute"
+            }
             _ => "no",
         };
         vec![rival.server.address.clone(), rival.server.cluster_name.clone(), writers.to_owned()]
