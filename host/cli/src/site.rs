@@ -7,6 +7,7 @@ use crate::{Failure, exit, print_line, runtime, warn};
 use futures_util::future::join_all;
 use muster_api::import::GetClusterId;
 use muster_api::members::{GetStatus, StatusResponse};
+use muster_api::naming::format_address;
 use muster_api::sites::SiteStatus;
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
 use muster_base::escape;
@@ -17,6 +18,7 @@ use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{Settings, SiteSettings};
 use muster_sites::Source;
 use muster_sites::listing::Decoded;
+use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -53,6 +55,8 @@ pub(crate) enum Command {
         config: Option<PathBuf>,
         #[command(flatten)]
         server: NodeClient,
+        #[command(flatten)]
+        output: OutputArgs,
     },
 }
 
@@ -60,7 +64,9 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         match command {
             Command::List { server, output } => list(server, *output).await,
-            Command::Test { name, config, server } => test(name, config.as_deref(), server).await,
+            Command::Test { name, config, server, output } => {
+                test(name, config.as_deref(), server, *output).await
+            }
         }
     })
 }
@@ -130,46 +136,116 @@ fn find_site(settings: &Settings, name: &str) -> Result<SiteSettings, Failure> {
     })
 }
 
-async fn test(name: &str, config: Option<&Path>, server: &NodeClient) -> Result<u8, Failure> {
+/// The findings of `muster site test`.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TestReport {
+    urls: Vec<UrlTest>,
+    /// Each with its reason; `None` if they are not known.
+    would_fall_back: Option<Vec<String>>,
+    connections: Vec<ConnectionTest>,
+}
+
+#[derive(Default, Serialize)]
+struct UrlTest {
+    url: String,
+    services: usize,
+    copies: usize,
+    error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct ConnectionTest {
+    address: String,
+    error: Option<String>,
+}
+
+impl TestReport {
+    fn is_reachable(&self) -> bool {
+        self.connections.iter().all(|connection| connection.error.is_none())
+    }
+
+    fn print(&self) {
+        for UrlTest { url, services, copies, error } in &self.urls {
+            let counts = || format!("{} of {}", count(*copies, "instance"), count(*services, "service"));
+            print_line(&format!("{url}: {}", error.clone().unwrap_or_else(counts)));
+        }
+        match self.would_fall_back.as_deref() {
+            None => {}
+            Some([]) => print_line("\nNo service would fall back now."),
+            Some(lines) => print_some("\nServices that would fall back at once:", lines),
+        }
+        if self.connections.is_empty() {
+            return;
+        }
+        print_line("\nConnections from this machine:");
+        for ConnectionTest { address, error } in &self.connections {
+            print_line(&escape::line(&format!("- {address}: {}", error.as_deref().unwrap_or("accepted"))));
+        }
+        if self.is_reachable() {
+            print_line("Make sure that these addresses lead to the other site, and not to machines here.");
+        }
+    }
+}
+
+async fn test(
+    name: &str,
+    config: Option<&Path>,
+    server: &NodeClient,
+    output: OutputArgs,
+) -> Result<u8, Failure> {
     let settings = Settings::discover(config).map_err(Failure::usage)?;
     let site = find_site(&settings, name)?;
     let secrets = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
     let own_id = server.call(&GetClusterId {}).await.ok().and_then(|identity| identity.data.id);
     let mut source = Source::new(site.clone(), secrets);
-    let mut is_well = true;
+    let mut report = TestReport::default();
     let mut first = None;
     for _ in &site.urls {
-        match source.read(own_id.as_deref()).await {
+        let result = source.read(own_id.as_deref()).await;
+        let mut test = UrlTest { url: source.url().to_string(), ..UrlTest::default() };
+        match result {
             Ok(Decoded { listing, skipped, .. }) => {
-                let copies: usize = listing.services().map(|(_, instances)| instances.len()).sum();
-                let services = count(listing.services().count(), "service");
-                print_line(&format!("{}: {} of {services}", source.url(), count(copies, "instance")));
+                test.copies = listing.services().map(|(_, instances)| instances.len()).sum();
+                test.services = listing.services().count();
                 if skipped > 0 {
-                    warn(format!("{skipped} further entries are invalid, and would be skipped"));
+                    warn(format!("{}: {skipped} entries are invalid, and would be skipped", test.url));
                 }
                 first.get_or_insert(listing);
             }
-            Err(error) => {
-                is_well = false;
-                print_line(&format!("{}: {error}", source.url()));
-            }
+            Err(error) => test.error = Some(error.to_string()),
         }
+        report.urls.push(test);
         source.rotate();
     }
-    let listing = first.ok_or_else(|| Failure::failed(format!("the site {name} cannot be read")))?;
-    if listing.services().next().is_none() {
+    if let Some(listing) = first.as_ref().filter(|listing| listing.services().next().is_some()) {
+        report.would_fall_back = immediate_fallbacks(server, listing).await;
+        report.connections = connect_to_some(listing).await;
+    }
+    if !output.print(&json!(report))? {
+        report.print();
+    }
+    if first.is_none() {
+        return Err(Failure::failed(format!("the site {name} cannot be read")));
+    }
+    if report.connections.is_empty() {
         return Err(Failure::failed(format!("no instance works there in {}", site.scope.names())));
     }
-    name_immediate_fallbacks(server, &listing).await;
-    is_well &= connect_to_some(&listing).await;
+    if !report.is_reachable() {
+        warn("callers here may not reach that site's instances; check the routes and firewalls between them");
+    }
+    let is_well = report.is_reachable() && report.urls.iter().all(|url| url.error.is_none());
     Ok(if is_well { exit::OK } else { exit::FAILED })
 }
 
-/// Names the services of `listing` that have no working instance here.
-async fn name_immediate_fallbacks(server: &NodeClient, listing: &Listing) {
+/// Describes the services of `listing` that have no working instance here.
+async fn immediate_fallbacks(server: &NodeClient, listing: &Listing) -> Option<Vec<String>> {
     let services = match server.call(&ListServiceSummaries::default()).await {
         Ok(list) => list.data.services,
-        Err(failure) => return warn(format!("it is not known which services would fall back: {failure}")),
+        Err(failure) => {
+            warn(format!("it is not known which services would fall back: {failure}"));
+            return None;
+        }
     };
     let here: BTreeMap<_, _> = services.iter().map(|service| (&service.name.0, service)).collect();
     let reason = |service: &ServiceKey| match here.get(service) {
@@ -184,34 +260,19 @@ async fn name_immediate_fallbacks(server: &NodeClient, listing: &Listing) {
     let line = |(service, _)| Some(format!("{} {}", label(service), reason(service)?));
     let mut lines: Vec<_> = listing.services().filter_map(line).collect();
     lines.sort();
-    if lines.is_empty() {
-        print_line("\nNo service would fall back now.");
-    } else {
-        print_some("\nServices that would fall back at once:", &lines);
-    }
+    Some(lines)
 }
 
-/// Connects to a few hosts, spread over the sorted addresses. Returns whether all accept.
-async fn connect_to_some(listing: &Listing) -> bool {
+/// Connects to a few hosts, spread over the sorted addresses.
+async fn connect_to_some(listing: &Listing) -> Vec<ConnectionTest> {
     let instances = listing.services().flat_map(|(_, instances)| instances);
     let hosts: BTreeMap<_, _> = instances.map(|instance| (instance.ip.as_str(), instance.port)).collect();
     let step = hosts.len().div_ceil(TRIED_HOSTS).max(1);
     let attempts = hosts.into_iter().step_by(step).map(|address| async move {
         let result = tokio::time::timeout(CONNECT_TIMEOUT, muster_client::connect_tcp(address)).await;
-        let failure =
+        let error =
             result.map_or_else(|_| Some("no response".into()), |result| result.err().map(|e| e.to_string()));
-        (address, failure)
+        ConnectionTest { address: format_address(address.0, address.1), error }
     });
-    let results = join_all(attempts).await;
-    print_line("\nConnections from this machine:");
-    for ((host, port), failure) in &results {
-        print_line(&escape::line(&format!("- {host}:{port}: {}", failure.as_deref().unwrap_or("accepted"))));
-    }
-    let is_well = results.iter().all(|(_, failure)| failure.is_none());
-    if is_well {
-        print_line("Make sure that these addresses lead to the other site, and not to machines here.");
-    } else {
-        warn("callers here may not reach that site's instances; check the routes and firewalls between them");
-    }
-    is_well
+    join_all(attempts).await
 }
