@@ -2,7 +2,7 @@
 //!
 //! The versions are variants of the guest `redis_like`, which expects the role `master`.
 
-use muster_test_guests::component;
+use muster_test_guests::{component, with_manifest};
 use muster_tests::node::binary;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
@@ -500,6 +500,11 @@ fn commands_right_after_a_copy_concern_the_copied_version() {
     plugin.wait_recorded(&[("passed", "role")]);
     let paused = copy_and_install("fixed");
     assert_eq!(plugin.outcome(&paused).0, "paused");
+
+    let beside = directory.path().join("redis-1.1.wasm");
+    std::fs::write(&beside, with_manifest(&plugin.component("next"), &plugin.manifest())).expect("written");
+    node.post(format!("{PLUGINS}/accept?name=redis-a")).has(400, "redis-1.1.wasm, which is skipped");
+    std::fs::remove_file(beside).expect("removed");
 
     plugin.write(directory.path(), "next");
     plugin.command("accept?");

@@ -210,7 +210,7 @@ fn unusable_files_are_skipped_with_a_hint() {
         warnings[2..],
         [
             "plugin F/c.wasm: \"file\" is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true",
-            "plugins: F/own.wasm and F/d.wasm are both named \"own\"; rename one"
+            "plugins: F/own.wasm and F/d.wasm are both named \"own\"; delete one, or rename its plugin"
         ]
     );
     assert_eq!(node.start(), runs("one"));
