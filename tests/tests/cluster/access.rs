@@ -2,7 +2,7 @@
 
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, bootstrap_admin, cli};
-use muster_tests::node::binary;
+use muster_tests::node::{START_DEADLINE, binary};
 use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::process::Process;
 use muster_tests::{Cluster, Grpc, Node, Request, eventually, wait::ensure};
@@ -89,6 +89,14 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let session = UserSession { node: cluster.node(2), token };
     eventually(SHORT_TIMEOUT, || {
         ensure(session.send("GET", MEMBERS).status == 200, || "the token is rejected".into())
+    });
+
+    // A member that does not respond may only be cut off.
+    eventually(ELECTION_TIMEOUT, || {
+        let mut remove = cli(cluster.node(2), &["access", "user", "remove", "dana"]);
+        let (_, output) =
+            Process::start(remove.env("MUSTER_TOKEN", &session.token), None).finish(START_DEADLINE);
+        ensure(output.matches("does not respond").count() == 1, || output)
     });
 }
 

@@ -1,11 +1,13 @@
-//! Names the credentials that a person may still have after their own account has lost its access.
+//! Names the credentials that still work after a removal: those of other accounts, and all at absent members.
 
 use super::SINGLE_PAGE;
 use super::audit::PAGE_SIZE;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::access::{AuditChange, ListAuditEntries, ListKeys, ListUsers};
+use muster_api::members::GetMembers;
 use muster_core::access::{Provider, is_group};
+use muster_core::cluster::MemberState;
 use std::collections::BTreeSet;
 
 /// Warns of the API keys and local users that belong to one of `accounts`, or that it has created.
@@ -15,6 +17,24 @@ pub(super) async fn warn_of_remaining(server: &NodeClient, accounts: &[&str]) {
     }
     if let Err(reason) = warn_of_users(server, accounts).await {
         warn(format!("cannot check for local users that this person has created: {reason}"));
+    }
+}
+
+/// Warns of the members that may not have received a removal. One that is cut off goes on serving its clients.
+pub(super) async fn warn_of_absent_members(server: &NodeClient) {
+    let members = match server.call(&GetMembers {}).await {
+        Ok(response) => response.data.members,
+        Err(failure) if failure.error.is_denied() => return,
+        Err(failure) => {
+            return warn(format!("it is not known whether all members have the change: {failure}"));
+        }
+    };
+    for member in members.iter().filter(|member| member.state == MemberState::Down) {
+        warn(format!(
+            "member {} does not respond. If it runs, it keeps the previous access until it reaches the others, \
+             so stop it",
+            member.address
+        ));
     }
 }
 

@@ -63,6 +63,7 @@ impl EndArgs {
         for ProviderLogin { account, id, .. } in &logins {
             print_line(&format!("Logged out {account} ({id}) everywhere."));
         }
+        credentials::warn_of_absent_members(&self.server).await;
         // A login at the other provider says nothing about this one.
         let provider = |account: &str| Provider::of_account(account).map(|(provider, _)| provider);
         if logins.iter().all(|login| provider(&login.account) != provider(&account)) {

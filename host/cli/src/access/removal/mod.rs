@@ -88,6 +88,7 @@ fn remains(text: &str) -> Failure {
 async fn compare<R: Route>(server: &NodeClient, request: &R) -> Result<Option<[Accounts; 2]>, Failure> {
     let before = Accounts::read(server).await?;
     server.call(request).await?;
+    credentials::warn_of_absent_members(server).await;
     let after = Accounts::read(server).await.map_err(|failure| {
         Failure::failed(format!(
             "{failure}\nThe node has accepted the request; repeat it to check its effect."
@@ -291,6 +292,7 @@ pub(super) async fn revoke(server: &NodeClient, grant: RolePermission) -> Result
 pub(super) async fn remove_key(server: &NodeClient, name: &str) -> Result<(), Failure> {
     let Err(failure) = server.call(&DeleteKey { name: name.into() }).await else {
         print_line(&format!("Removed key {name}."));
+        credentials::warn_of_absent_members(server).await;
         return Ok(());
     };
     // The node gives no reason code for a key that does not exist.
