@@ -174,7 +174,11 @@ types! {
     pub struct ListPresence {
         pub shown: bool,
         #[schemars(with = "Option<String>")]
-        #[schemars(extend("enum" = ["clusters", "disabled", "held-back", "unhealthy", "failing", "sites", null]))]
+        #[
+            schemars(
+                extend("enum" = ["clusters", "disabled", "held-back", "unhealthy", "failing", "sites", null])
+            )
+        ]
         pub left_out_by: Option<ListStepKind>,
     }
 

@@ -26,6 +26,7 @@ pub mod import;
 pub mod incidents;
 pub mod instance;
 pub mod instance_health;
+mod instance_list;
 mod metadata;
 pub mod migration;
 pub mod name_rules;

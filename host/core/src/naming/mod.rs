@@ -27,6 +27,7 @@ mod sites;
 #[cfg(test)]
 mod tests;
 
+pub use crate::instance_list::{InstanceDiff, InstanceList, Iter};
 pub use checks::{
     BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
     MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
@@ -42,7 +43,6 @@ pub use fitness::ISOLATION_GRACE;
 pub use lapse::{Lapse, LapseOutcome, LapseReport, OUTAGE_MEMORY};
 pub use lists::calls::{Calls, DecidedInstance, Decision, Replacements};
 pub use lists::fallback::SiteCopy;
-pub use lists::instances::{InstanceDiff, InstanceList, Iter};
 pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,

@@ -8,7 +8,7 @@ mod tests;
 
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Instance;
-use crate::naming::InstanceList;
+use crate::instance_list::InstanceList;
 use crate::time::Millis;
 use std::sync::Arc;
 

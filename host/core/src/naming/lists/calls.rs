@@ -9,7 +9,6 @@
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
 
-use super::instances::InstanceList;
 use super::query::{
     ClusterFilter, ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace,
     ThresholdCheck,
@@ -19,6 +18,7 @@ use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::facts;
 use crate::instance::Instance;
 use crate::instance_health::Health;
+use crate::instance_list::InstanceList;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

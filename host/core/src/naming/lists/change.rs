@@ -5,10 +5,10 @@
 
 use super::calls::Calls;
 use super::draft::is_dependent;
-use super::instances::InstanceDiff;
 use super::query::{ClusterFilter, ExclusionStep, InstanceQuery};
 use super::snapshot::ServiceSnapshot;
 use crate::instance::Instance;
+use crate::instance_list::InstanceDiff;
 
 /// Maximum number of instances that one comparison reads, over all its queries. Past it, a list counts as
 /// changed.

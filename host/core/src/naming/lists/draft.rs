@@ -3,9 +3,9 @@
 //! A change costs the same in a service of any size, with any overlays. The other publications are read only
 //! when the change alone does not determine the result.
 
-use super::instances::InstanceList;
 use crate::facts;
 use crate::instance::{Instance, Overlay};
+use crate::instance_list::InstanceList;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Local corrections of committed facts that this node cannot vouch for. They need no quorum, and are neither
 //! stored nor replicated.
 
-use super::instances::InstanceList;
 use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, UNKNOWN_ROLE};
 use crate::instance::Instance;
+use crate::instance_list::InstanceList;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -3,13 +3,13 @@
 //! Copies are never mixed with own instances, because that would hide a local outage. So they form a list of
 //! their own, and the states of services, events, drains and Distro do not see them.
 
-use super::instances::InstanceList;
 use super::query::{ClusterFilter, InstanceQuery, Protection};
 use super::snapshot::{ServiceSnapshot, SiteCopies};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE};
 use crate::instance::Instance;
 use crate::instance_health::Health;
+use crate::instance_list::InstanceList;
 use std::sync::Arc;
 
 /// The query of a subscriber to all service clusters.

@@ -5,7 +5,6 @@ pub(super) mod change;
 pub(super) mod draft;
 pub(super) mod fact_mask;
 pub(super) mod fallback;
-pub(super) mod instances;
 pub(super) mod primary;
 pub(super) mod push;
 pub(super) mod query;

@@ -4,11 +4,11 @@
 //! record overrules them here, so that every reader of the list sees one primary at most. It makes no server
 //! healthy.
 
-use super::instances::InstanceList;
 use crate::check_state::Revisions;
 use crate::facts::{KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, REPLICA, UNKNOWN_ROLE};
 use crate::instance::{Instance, Metadata};
 use crate::instance_health::Health;
+use crate::instance_list::InstanceList;
 use crate::primary::{PrimaryRecord, ServerObservation};
 use crate::roles::Role;
 use std::sync::Arc;

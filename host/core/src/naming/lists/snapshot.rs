@@ -1,9 +1,9 @@
 //! Immutable snapshots of a service.
 
-use super::instances::InstanceList;
 use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
+use crate::instance_list::InstanceList;
 use crate::named_check::SelectedCheck;
 use crate::primary::PrimaryRecord;
 use crate::retirement::Retirement;

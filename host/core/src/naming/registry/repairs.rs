@@ -5,8 +5,8 @@
 use super::Registry;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
+use crate::instance_list::InstanceList;
 use crate::naming::lists::draft::ListDraft;
-use crate::naming::lists::instances::InstanceList;
 use std::sync::Arc;
 
 /// A draft that is right except at the keys of `changed`.

@@ -177,12 +177,12 @@ impl InstanceList {
         }
     }
 
-    pub(in crate::naming) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
+    pub(crate) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
         self.root.get(key)
     }
 
     /// Returns the instance with this [`Instance::metadata_id`].
-    pub(in crate::naming) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
+    pub(crate) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
         let (address, cluster) = id.rsplit_once(':')?;
         let (ip, port) = address.rsplit_once(':')?;
         self.get((ip, port.parse().ok()?, cluster))
@@ -194,7 +194,7 @@ impl InstanceList {
     }
 
     /// Inserts or removes the instance with this key, and returns the previous one.
-    pub(in crate::naming) fn put(
+    pub(crate) fn put(
         &mut self,
         key: InstanceSortKey<'_>,
         new: Option<Arc<Instance>>,
