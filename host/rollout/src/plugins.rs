@@ -107,7 +107,11 @@ pub enum PluginFileError {
     #[error("{0}")]
     Package(#[from] PackageError),
     /// Two plugins of one kind have the same name.
-    #[error("{} and {} are both named {name:?}; delete one, or rename its plugin", first.display(), second.display())]
+    #[error(
+        "{} and {} are both named {name:?}; delete one, or rename its plugin",
+        first.display(),
+        second.display()
+    )]
     DuplicateName {
         /// The name.
         name: String,

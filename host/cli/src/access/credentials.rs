@@ -20,7 +20,7 @@ pub(super) async fn warn_of_remaining(server: &NodeClient, accounts: &[&str]) {
     }
 }
 
-/// Warns of the members that may not have received a removal. One that is cut off goes on serving its clients.
+/// Warns of the members that may have missed a removal. One that is cut off goes on serving its clients.
 pub(super) async fn warn_of_absent_members(server: &NodeClient) {
     let members = match server.call(&GetMembers {}).await {
         Ok(response) => response.data.members,
@@ -31,8 +31,8 @@ pub(super) async fn warn_of_absent_members(server: &NodeClient) {
     };
     for member in members.iter().filter(|member| member.state == MemberState::Down) {
         warn(format!(
-            "member {} does not respond. If it runs, it keeps the previous access until it reaches the others, \
-             so stop it",
+            "member {} does not respond. If it runs, it keeps the previous access until it reaches the \
+             others, so stop it",
             member.address
         ));
     }
@@ -70,7 +70,8 @@ async fn warn_of_users(server: &NodeClient, accounts: &[&str]) -> Result<(), Fai
     for user in untraced.iter().filter(|user| own_names.iter().any(|(_, own)| own.eq_ignore_ascii_case(user)))
     {
         warn(format!(
-            "the local user {user} keeps its access. If it is the same person, use `muster access user remove`"
+            "the local user {user} keeps its access. If it is the same person, use `muster access user \
+             remove`"
         ));
     }
     let kind = Some("user".into());

@@ -333,8 +333,8 @@ impl PrimaryRecord {
         found.map(|(server, _)| server).or_else(|| self.drained_successor())
     }
 
-    /// Returns a disabled replica that was promoted in place of a failed primary. A failover tool knows nothing
-    /// of drains. It gets no writers until it is enabled, but its predecessor must not get them back.
+    /// Returns a disabled replica that was promoted in place of a failed primary. A failover tool knows
+    /// nothing of drains. It gets no writers until it is enabled, but its predecessor must stay out.
     fn drained_successor(&self) -> Option<&String> {
         self.recorded().filter(|recorded| !recorded.observation.can_take_writes())?;
         let is_confirmed = |one: ServerObservation| one.role == Some(Role::Primary) && !one.is_stale;

@@ -120,8 +120,8 @@ impl RolloutTask {
         Ok((!row.review.accepted).then_some(PluginOp::Accept { serial: row.serial }))
     }
 
-    /// Fails if the directory has a refused file of this plugin that has never run here. The operator is likely
-    /// to take it for the candidate.
+    /// Fails if the directory has a refused file of this plugin that has never run here. The operator is
+    /// likely to take it for the candidate.
     fn ensure_no_skipped_successor(&self, identity: &PluginIdentity) -> Result<(), RolloutError> {
         let is_known = |version: &PluginDigests| {
             self.plugins.get(identity).is_some_and(|plugin| plugin.history.contains(&version.id()))

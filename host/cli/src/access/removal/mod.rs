@@ -164,14 +164,14 @@ async fn ensure_no_key(server: &NodeClient, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns if a provider has a person with the name of a removed user. In LDAP, that user kept them from logging in.
+/// Warns if a provider has a person with the name of a removed user. In LDAP, that user hid the person.
 async fn warn_of_namesake(server: &NodeClient, name: &str) {
     if let Some(account) = names::person(server, name).await {
         let groups = names::groups_of(server, &account).await;
         let groups = groups.map(|groups| format!(" ({groups})")).unwrap_or_default();
         warn(format!(
-            "{account} can log in at the provider, and has the roles of their groups{groups}. If it is the same \
-             person, disable that account, and then run `muster access logout {account}`"
+            "{account} can log in at the provider, and has the roles of their groups{groups}. If it is the \
+             same person, disable that account, and then run `muster access logout {account}`"
         ));
     }
 }
