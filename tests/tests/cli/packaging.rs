@@ -171,7 +171,7 @@ fn init_writes_a_single_node() {
     std::fs::write(format!("{root}/new/plugins/own.wasm"), "").expect("a plugin directory");
     muster_tests::eventually(DEADLINE, || {
         let log = node.log.text();
-        muster_tests::wait::ensure(log.contains("own.wasm has no manifest"), || log.clone())
+        muster_tests::wait::ensure(log.contains("own.wasm: not a WebAssembly component"), || log.clone())
     });
     assert_outcome(&[], &["init", "--reference"], 0, "[http.tls]");
 }
