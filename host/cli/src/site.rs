@@ -173,7 +173,7 @@ impl TestReport {
         match self.would_fall_back.as_deref() {
             None => {}
             Some([]) => print_line("\nNo service would fall back now."),
-            Some(lines) => print_some("\nServices that would fall back at once:", lines),
+            Some(lines) => print_some("\nServices that can fall back at once:", lines),
         }
         if self.connections.is_empty() {
             return;

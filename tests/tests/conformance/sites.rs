@@ -203,6 +203,25 @@ fn service_of_another_site_is_found_and_cannot_be_changed_or_passed_on() {
 }
 
 #[test]
+fn instance_that_never_passed_keeps_the_callers_until_it_is_disabled() {
+    let (west, east) = start_both("");
+    let [here, there] = [503, 200].map(HttpTarget::open);
+    let own = format!("127.0.0.1:{}", here.port);
+    requests::register(&west, "pay", "127.0.0.1", here.port, LONG_LIVED);
+    register_checked(&east, &there);
+    wait_for_copies(&west, "east", 1);
+    expect(&west, "check bind HTTP path=/ --service pay --fall 1 --force", 0, &[]);
+    eventually(TIMER_DEADLINE, || {
+        let output = expect(&west, "instance list pay", 0, &[]);
+        ensure(output.contains("callers stay here"), || output)
+    });
+    assert_eq!(listed_hosts(&west, "pay"), [format!("{own}=true")]);
+
+    expect(&west, &format!("instance disable pay {own}"), 0, &[]);
+    assert!(!expect(&west, "instance list pay", 0, &["east yes"]).contains("callers stay here"));
+}
+
+#[test]
 fn filter_selects_from_the_copies_but_causes_no_fallback() {
     let filter = "[[filter]]\nplugin = \"version-match\"\ntimeout = \"5s\"\n\
         [[subscriber]]\ncidr = \"127.0.0.0/8\"\nlabels = { version = \"2\" }\n";

@@ -206,6 +206,7 @@ async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) 
         Err(_) if !copies.is_empty() => Vec::new(),
         state => state?.instances,
     };
+    site_copies::warn_of_kept_callers(&instances, &copies);
     let is_requested = |name: &str| cluster.is_none_or(|cluster| cluster == name);
     instances.retain(|instance| is_requested(&instance.cluster_name));
     copies.retain(|copy| is_requested(&copy.instance.cluster_name));

@@ -2,8 +2,8 @@
 
 use crate::node_api::NodeClient;
 use crate::output::{or_dash, rows};
-use crate::{Failure, print_line};
-use muster_api::naming::{format_address, pairs};
+use crate::{Failure, print_line, warn};
+use muster_api::naming::{InstanceState, format_address, pairs};
 use muster_api::sites::{ListSiteCopies, SiteCopy};
 use muster_base::escape;
 use muster_core::ServiceKey;
@@ -46,4 +46,15 @@ pub(super) fn print(copies: &[SiteCopy]) {
     };
     print_line("Copies from other sites:");
     rows(&["ADDRESS", "CLUSTER", "SITE", "GETS CALLS", "WEIGHT", "METADATA"], copies.iter().map(cells));
+}
+
+/// Warns if callers get no copy although all own instances fail, and a responding site has some.
+pub(super) fn warn_of_kept_callers(own: &[InstanceState], copies: &[SiteCopy]) {
+    let all_fail = own.iter().filter(|one| one.values.enabled).all(|one| !one.healthy);
+    if all_fail && copies.iter().any(|copy| !copy.silent) && copies.iter().all(|copy| !copy.gets_calls) {
+        warn(
+            "callers stay here, because an instance fails a check that it has never passed, which may be \
+             wrong. To move them, disable the instances that are really broken",
+        );
+    }
 }

@@ -10,8 +10,6 @@ use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE};
 use crate::instance::Instance;
 use crate::instance_health::Health;
 use crate::instance_list::InstanceList;
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The query of a subscriber to all service clusters.
@@ -30,14 +28,14 @@ pub struct SiteCopy<'a> {
 }
 
 /// Returns whether an instance in service keeps callers at this site. Neither a broken plugin nor a wrong
-/// check may move them, so a failure counts only if an instance of the service has passed that check.
-fn keeps_callers(instance: &Instance, was_passed: impl Fn(&str) -> bool) -> bool {
+/// check may move them, so a failure counts only where the check is known to be right.
+fn keeps_callers(instance: &Instance) -> bool {
     let check = &instance.check;
     let fails_a_passed_check = || {
         // Only a check that hides its failures records their revisions.
         let has_revisions = check.failed.newest().is_some_and(|newest| newest != ALLOW_EMPTY_STAMP);
         let mut failed = check.failed.iter().chain(check.revision().filter(|_| !has_revisions));
-        failed.any(&was_passed)
+        failed.any(|revision| check.passed.iter().any(|passed| passed == revision))
     };
     match instance.health() {
         Health::Working | Health::Blind => true,
@@ -80,10 +78,7 @@ impl ServiceSnapshot {
         let is_requested = |one: &Arc<Instance>| clusters.contains(&one.cluster);
         let mut own = self.instances.iter().filter(|one| one.is_in_service() && is_requested(one)).peekable();
         let has_own = own.peek().is_some();
-        let passed = LazyCell::new(|| {
-            self.instances.iter().flat_map(|one| one.check.passed.iter()).collect::<BTreeSet<_>>()
-        });
-        if own.any(|one| keeps_callers(one, |revision| passed.contains(revision))) {
+        if own.any(|one| keeps_callers(one)) {
             return self;
         }
         let [responding, silent] = fallback.lists.get_or_init(|| self.merge_copies(&fallback.sites));

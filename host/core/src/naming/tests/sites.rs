@@ -146,14 +146,6 @@ fn wrong_or_blind_check_moves_no_caller() {
 }
 
 #[test]
-fn instance_that_was_broken_before_its_check_keeps_no_caller_once_another_has_passed() {
-    let mut node = node_with(None);
-    node.bind(namespace(), Some(check("HTTP")));
-    assert_eq!(node.run_failing(&[2]).last().unwrap(), &[1]);
-    assert_eq!(node.run_failing(&[1, 2]), [vec![1], EAST.into()]);
-}
-
-#[test]
 fn retained_instance_keeps_its_callers() {
     let mut node = node_with(Some(check("HTTP")));
     (1..=2).for_each(|port| node.step(|naming, now| naming.retain_connection(now, &connection(port))));
