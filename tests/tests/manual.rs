@@ -158,6 +158,7 @@ fn settings_examples_are_valid() {
         files.write(secret, "a provider's secret");
     }
     files.write("east.key", "an API key");
+    files.write("east-ca.pem", &files.issuer.pem());
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
     files.write("config.key", "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=");
     files.write("probe.password", "a probe's password");
