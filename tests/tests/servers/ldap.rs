@@ -183,6 +183,9 @@ fn only_new_logins_need_the_directory() {
         log_in(&node, "dana", &format!("{MARKER}-{attempt}")).has(500, "identity provider is unavailable");
     }
     wait_for_status(&node, "the LDAP directory is unavailable");
+    UserSession::admin(&node).create_user("tom", &[]);
+    let (_, output) = run_with_password(&node, &["access", "user", "remove", "tom"], "");
+    assert!(output.contains("not known whether a person tom"), "{output}");
 
     // While clients are open, only SDKs go on.
     node.stop();

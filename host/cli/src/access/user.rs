@@ -1,6 +1,6 @@
 //! `muster access user`.
 
-use super::{SINGLE_PAGE, removal};
+use super::{SINGLE_PAGE, credentials, removal};
 use crate::identity::password;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
@@ -57,7 +57,9 @@ impl Command {
             Self::Password(user) => {
                 let new_password = user.new_password()?;
                 let done = format!("Set the password of {}. Logins with another one have ended.", user.name);
-                user.change(|username| SetPassword { username, new_password }, done).await
+                user.change(|username| SetPassword { username, new_password }, done).await?;
+                credentials::warn_of_absent_members(&user.server).await;
+                Ok(())
             }
             Self::Remove(user) => removal::remove_user(&user.server, &user.name).await,
             Self::Promote(user) => {

@@ -173,6 +173,8 @@ async fn warn_of_namesake(server: &NodeClient, name: &str) {
             "{account} can log in at the provider, and has the roles of their groups{groups}. If it is the \
              same person, disable that account, and then run `muster access logout {account}`"
         ));
+    } else if names::is_directory_unavailable(server).await {
+        warn(format!("LDAP is unavailable, so it is not known whether a person {name} can log in there"));
     }
 }
 
