@@ -60,17 +60,6 @@ pub enum RolloutError {
         /// Their longer digests.
         choices: Vec<String>,
     },
-    /// A decision would apply to another version than that of a newer file.
-    #[error(
-        "the candidate is not {}, which is skipped: {reason}. Correct or delete that file first",
-        path.display()
-    )]
-    SkippedFile {
-        /// The file in the plugin directory.
-        path: std::path::PathBuf,
-        /// Why it is skipped.
-        reason: String,
-    },
     /// The version to withdraw has a successor.
     #[error("{name} was not rolled back: another version is being rolled out; roll that one back first")]
     NotLatest {
@@ -168,7 +157,6 @@ impl From<RolloutError> for ApiError {
             | RolloutError::PreviousRejectsSettings { .. }
             | RolloutError::UnknownDigest { .. }
             | RolloutError::AmbiguousVersion { .. }
-            | RolloutError::SkippedFile { .. }
             | RolloutError::NotLatest { .. }
             | RolloutError::Unrecorded { .. }
             | RolloutError::InUse { .. }

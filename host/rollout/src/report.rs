@@ -104,6 +104,7 @@ impl VersionReporter {
                 path: directory.path.display().to_string(),
                 plugin: None,
                 reason,
+                is_new: false,
             }];
         }
         let views = self.rollouts.views();
@@ -111,7 +112,11 @@ impl VersionReporter {
             let reason = self.skip_reason(path, file, &views)?;
             let declared = file.version.as_ref().map(|((_, name), _)| name.clone());
             let plugin = declared.or_else(|| Some(path.file_stem()?.to_string_lossy().into_owned()));
-            Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason })
+            let is_known = file.version.as_ref().is_some_and(|(_, digests)| {
+                views.iter().flat_map(|view| view.history.iter()).any(|known| known.digests == digests.id())
+            });
+            let is_new = file.refusal.is_some() && !is_known;
+            Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason, is_new })
         });
         let mut requested = skipped.filter(|file| name.is_none() || file.plugin.as_deref() == name);
         let mut listed: Vec<_> = requested.by_ref().take(MAX_SKIPPED_FILES).collect();
@@ -120,6 +125,7 @@ impl VersionReporter {
             path: directory.path.display().to_string(),
             plugin: name.map(str::to_owned),
             reason: format!("further skipped files that are not listed: {omitted}"),
+            is_new: false,
         }));
         listed
     }

@@ -65,6 +65,9 @@ types! {
         pub plugin: Option<String>,
         /// The cause and its fix, in English.
         pub reason: String,
+        /// Whether it was refused, and is no version that the member has known. Absent if not.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub is_new: bool,
     }
 
     /// The versions and the rollout of one plugin on one member.

@@ -174,10 +174,34 @@ async fn submit(
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &plugin.name))?;
     if matches!(request, RolloutRequest::Accept | RolloutRequest::Promote { .. }) {
         call.app.rollouts.await_copied_files().await;
+        ensure_no_skipped_successor(call, &plugin.name, &request).await?;
     }
     let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
     execute(call.app, identity, request).await?;
     Ok("ok".into())
+}
+
+/// Fails if a member has skipped a new file of a plugin. The operator is likely to take it for the candidate.
+async fn ensure_no_skipped_successor(
+    call: &HttpCall<'_, PluginApi>,
+    name: &str,
+    request: &RolloutRequest,
+) -> Result<(), ApiError> {
+    let local = call.app.plugin_status.versions(Some(name));
+    let mut rollouts = local.iter().filter_map(|plugin| plugin.rollout.as_ref());
+    if rollouts.all(|rollout| rollout.accepted && matches!(request, RolloutRequest::Accept)) {
+        return Ok(());
+    }
+    for member in cluster_versions(call, Some(name.to_owned()), local).await {
+        if let Some(file) = member.skipped_files.iter().flatten().find(|file| file.is_new) {
+            return Err(ApiError::illegal(format!(
+                "the candidate is not {}, which is skipped at member {}: {}. Correct or delete that file \
+                 first",
+                file.path, member.member, file.reason
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Runs a request on the current row. An outdated one could make it seem that there is nothing to do.

@@ -92,7 +92,6 @@ impl RolloutTask {
 
     fn promote(&mut self, identity: &PluginIdentity, row: &DesiredPlugin, to_active: bool) -> Change {
         let Some(candidate) = &row.candidate else { return ensure_rolled_out(identity, row).map(|()| None) };
-        self.ensure_no_skipped_successor(identity)?;
         let to = if to_active { Promotion::Active } else { Promotion::PastShadow };
         let refused = |source| RolloutError::NotPromotable { name: identity.1.clone(), source };
         if row.review.is_paused() && !to_active {
@@ -113,29 +112,9 @@ impl RolloutTask {
     fn accept(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Change {
         if row.candidate.is_none() {
             ensure_rolled_out(identity, row)?;
-        } else if !row.review.accepted {
-            self.ensure_no_skipped_successor(identity)?;
         }
         tracing::info!(plugin = identity.1, "operator accepted the differences of the candidate");
         Ok((!row.review.accepted).then_some(PluginOp::Accept { serial: row.serial }))
-    }
-
-    /// Fails if the directory has a refused file of this plugin that has never run here. The operator is
-    /// likely to take it for the candidate.
-    fn ensure_no_skipped_successor(&self, identity: &PluginIdentity) -> Result<(), RolloutError> {
-        let is_known = |version: &PluginDigests| {
-            self.plugins.get(identity).is_some_and(|plugin| plugin.history.contains(&version.id()))
-        };
-        for (path, file) in &self.shared.0.directory.load().files {
-            let is_new = match &file.version {
-                Some((own, version)) => own == identity && !is_known(version),
-                None => path.file_stem().is_some_and(|stem| *stem == *identity.1),
-            };
-            if let Some(reason) = file.refusal.clone().filter(|_| is_new) {
-                return Err(RolloutError::SkippedFile { path: path.clone(), reason });
-            }
-        }
-        Ok(())
     }
 
     async fn roll_back(
