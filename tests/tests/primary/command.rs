@@ -44,6 +44,11 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
     prints(&node, &choose, 1, &["its check has not seen it accept writes"])?;
     prints(&node, &format!("{show} 127.0.0.1:1"), 1, &["127.0.0.1:1"])?;
     wait_for_gauge(&node, false);
+    for command in ["drain --force", "disable db"] {
+        let warning = "Keep your failover tool from promoting it";
+        prints(&node, &format!("instance {command} {new}"), 0, &[warning])?;
+        prints(&node, &format!("instance enable db {new}"), 0, &[])?;
+    }
 
     second.promote();
     eventually(DEADLINE, || prints(&node, show, 1, &[&format!("is {old}, since"), "Conflict", &new]));

@@ -126,6 +126,7 @@ impl DrainArgs {
             let label = self.label(found);
             if found.is_drained() && wanted.contains(&label) {
                 print_line(&format!("Disabled {label}."));
+                super::instance::warn_of_disabled_standby(&found.instance);
             } else if found.needs_drain() && !found.writable {
                 eprint_line(&format!("muster: {label}: you may not change that service"));
             }

@@ -276,15 +276,12 @@ impl PrimaryRecord {
         let known = self.servers.get(server);
         let standing = known.map_or_else(|| self.first_standing(server), |known| known.standing);
         let is_recorded = self.is_recorded(server);
-        let was_enabled = known.is_some_and(|known| known.observation.is_enabled);
         match (standing, observation.role.filter(|_| !observation.is_stale)) {
             (Replica, Some(Role::Replica)) if is_recorded && has_waited => Demoted,
             (Demoted, Some(Role::Replica)) => Demoted,
             (_, Some(Role::Replica)) => Replica,
             (_, Some(Role::Primary)) if is_recorded => Recorded,
             (Replica, Some(Role::Primary)) => Promoted,
-            // That is how an operator resolves a conflict.
-            (Promoted, _) if was_enabled && !observation.is_enabled => Excluded,
             (Promoted, _) if has_waited && self.has_working_primary() => Excluded,
             _ => standing,
         }
@@ -330,17 +327,7 @@ impl PrimaryRecord {
             Some(recorded) if recorded.standing == ServerStanding::Demoted => only_writable(),
             Some(_) => None,
         });
-        found.map(|(server, _)| server).or_else(|| self.drained_successor())
-    }
-
-    /// Returns a disabled replica that was promoted in place of a failed primary. A failover tool knows
-    /// nothing of drains. It gets no writers until it is enabled, but its predecessor must stay out.
-    fn drained_successor(&self) -> Option<&String> {
-        self.recorded().filter(|recorded| !recorded.observation.can_take_writes())?;
-        let is_confirmed = |one: ServerObservation| one.role == Some(Role::Primary) && !one.is_stale;
-        let promoted = self.with_standing(ServerStanding::Promoted);
-        let confirmed = promoted.filter(|(_, known)| is_confirmed(known.observation));
-        confirmed.min_by_key(|(_, known)| known.standing_revision).map(|(server, _)| server)
+        found.map(|(server, _)| server)
     }
 
     fn hand_over(&mut self, successor: &str, at: Millis) {

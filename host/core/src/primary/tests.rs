@@ -64,9 +64,10 @@ fn a_report_about_an_earlier_revision_is_ignored() {
 }
 
 #[test]
-fn a_promoted_server_takes_the_record_only_while_it_is_confirmed() {
+fn a_promoted_server_takes_the_record_only_while_it_is_confirmed_and_enabled() {
     let stale = ServerObservation { is_stale: true, ..WRITABLE };
-    for unfit in [FAILING, stale] {
+    let disabled = ServerObservation { is_enabled: false, ..WRITABLE };
+    for unfit in [FAILING, stale, disabled] {
         let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
         see(&mut record, "b", WRITABLE);
         see(&mut record, "b", unfit);

@@ -224,38 +224,6 @@ fn a_disabled_primary_does_not_return_beside_its_successor() {
 }
 
 #[test]
-fn a_drained_replica_that_is_promoted_keeps_the_former_primary_out() {
-    for is_promoted_first in [false, true] {
-        let mut world = with_primary_a();
-        world.enable_server(B, false);
-        world.wait(A_WHILE);
-        let mut steps = [(A, Stopped), (B, Writable)];
-        steps.rotate_left(is_promoted_first.into());
-        for (port, state) in steps {
-            world.set_server(port, state);
-            world.wait(A_WHILE);
-        }
-        world.set_server(A, Writable);
-        assert_next(&mut world, A_WHILE, &[&[A], NOTHING]);
-        world.enable_server(B, true);
-        assert_next(&mut world, A_WHILE, &[NOTHING, &[B]]);
-    }
-}
-
-#[test]
-fn disabling_a_promoted_server_ends_its_claim() {
-    let mut world = with_primary_a();
-    world.set_server(B, Writable);
-    world.wait(A_WHILE);
-    world.enable_server(B, false);
-    world.wait(A_WHILE);
-    world.set_server(A, Stopped);
-    world.wait(A_WHILE);
-    world.set_server(A, Writable);
-    assert_next(&mut world, A_WHILE, &[&[A], NOTHING, &[A]]);
-}
-
-#[test]
 fn an_operator_moves_the_writers_at_once() {
     let mut world = after_a_failover();
     world.choose_server(A);
