@@ -94,9 +94,9 @@ fn warn_of_primaries(primaries: &[(ServiceKey, String)]) {
         let service = shell::select(service.namespace(), service.group(), service.name());
         let address = ServerAddress::from_id(id).address;
         warn(format!(
-            "the backup records {address} as a primary. Before you start the node, stop or demote every \
-             writable server of that service but the present primary. Then check `muster service primary \
-             {service}`"
+            "the backup records {address} as a primary. Before you start the node, demote every server \
+             but the present primary, or keep it stopped until you have rebuilt it. Then check \
+             `muster service primary {service}`"
         ));
     }
 }

@@ -128,20 +128,26 @@ pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Optio
     ));
 }
 
-/// Warns if a service with one primary has lost the check that tells its servers apart.
-fn warn_of_lost_roles(client: &ServiceClient<'_>, states: [&ServiceContents; 2], cluster: &str) {
-    let [before, after] = states.map(|state| state.check(cluster).map_or(NO_CHECKER, EffectiveCheck::kind));
-    let reports_no_role = |kind: &str| [NO_CHECKER, "TCP"].contains(&kind);
-    let has_single_primary = states[1].metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true");
-    if has_single_primary && !reports_no_role(before) && reports_no_role(after) {
+/// Warns if a service with one primary loses the check that tells its servers apart. `after` is the type of
+/// the new check, if that is known. Returns whether it has warned.
+pub(super) fn warn_of_lost_roles(
+    client: &ServiceClient<'_>,
+    before: &ServiceContents,
+    cluster: &str,
+    after: Option<&str>,
+) -> bool {
+    let may_report_roles = |kind: Option<&str>| kind.is_some_and(|kind| ![NO_CHECKER, "TCP"].contains(&kind));
+    let is_lost = before.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
+        && may_report_roles(before.check(cluster).map(EffectiveCheck::kind))
+        && !may_report_roles(after);
+    if is_lost {
         warn(format!(
-            "{} has a single primary, but {after} reports no role: writers can now get replicas and former \
-             primaries. To go back, run `muster service check {}{} --undo`",
-            client.label(),
-            client.arguments(),
-            cluster_argument(cluster),
+            "{} has a single primary. Without a check that reports roles, its writers also get replicas and \
+             former primaries",
+            client.label()
         ));
     }
+    is_lost
 }
 
 /// Warns if all instances of a service are in other service clusters.
@@ -213,7 +219,8 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     if state.check(cluster).is_some_and(EffectiveCheck::is_stored) {
         warn_of_lost_readiness(&client, before.check(cluster));
     }
-    warn_of_lost_roles(&client, [&before, &state], cluster);
+    all_pass &=
+        !warn_of_lost_roles(&client, &before, cluster, state.check(cluster).map(EffectiveCheck::kind));
     warn_of_other_clusters(&state, cluster);
     if !all_pass {
         let option = cluster_argument(cluster);

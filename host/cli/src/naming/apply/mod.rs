@@ -5,7 +5,7 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
-use super::service_check::warn_of_lost_readiness;
+use super::service_check::{warn_of_lost_readiness, warn_of_lost_roles};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
@@ -209,7 +209,11 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
         for change in changes {
             if let (Request::ReplaceCheck { cluster, check }, Some(state)) = (&change.request, current) {
                 warn_of_lost_readiness(client, state.check(cluster));
+                warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
                 all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
+            }
+            if let (Request::RemoveCheck { cluster }, Some(state)) = (&change.request, current) {
+                warn_of_lost_roles(client, state, cluster, None);
             }
         }
     }

@@ -32,7 +32,8 @@ pub(super) fn of_primary(service: &ServiceSummary) -> Option<Problem> {
         return Some(service_problem(service, Code::ServiceMultiplePrimaries, &state, &advice));
     }
     (service.health.primaries == Some(0)).then(|| {
-        let advice = format!("see `{command}`; start the primary, promote a replica, or fix the check");
+        let advice =
+            format!("see `{command}`; start or enable the primary, promote a replica, or fix the check");
         service_problem(
             service,
             Code::ServiceNoPrimary,
