@@ -1,5 +1,6 @@
 //! `muster instance drain`: disables all instances of a host, or enables them again.
 
+use super::primary_warnings::warn_of_disabled_standby;
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line};
@@ -126,7 +127,7 @@ impl DrainArgs {
             let label = self.label(found);
             if found.is_drained() && wanted.contains(&label) {
                 print_line(&format!("Disabled {label}."));
-                super::instance::warn_of_disabled_standby(&found.instance);
+                warn_of_disabled_standby(&found.instance);
             } else if found.needs_drain() && !found.writable {
                 eprint_line(&format!("muster: {label}: you may not change that service"));
             }

@@ -2,6 +2,7 @@
 
 use super::drain::{self, DrainArgs};
 use super::instance_args::InstanceArgs;
+use super::primary_warnings::warn_of_disabled_standby;
 use super::site_copies;
 use super::wait::{self, WaitArgs};
 use crate::arguments::pair;
@@ -13,11 +14,9 @@ use crate::{Failure, exit, incidents, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_api::codes::RESOURCE_NOT_FOUND;
 use muster_api::naming::{
-    InstanceHealth, InstanceParams, InstanceState, InstanceValues, RemoveOverrides, ServiceContents,
-    SetInstanceHealth,
+    InstanceParams, InstanceState, InstanceValues, RemoveOverrides, ServiceContents, SetInstanceHealth,
 };
 use muster_api::sites::ListSiteCopies;
-use muster_base::escape;
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -370,17 +369,6 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
     warn_of_disabled_standby(instance);
     Ok(())
-}
-
-/// Warns that a failover tool knows nothing of drains.
-pub(super) fn warn_of_disabled_standby(instance: &InstanceState) {
-    if instance.health() == InstanceHealth::Standby {
-        warn(format!(
-            "{} is a standby. Keep your failover tool from promoting it: while it is disabled, it gets no \
-             writers, and a former primary that returns gets them again",
-            escape::line(&instance.address())
-        ));
-    }
 }
 
 /// Fails if the new flag of an instance reaches only this cluster's consumers.

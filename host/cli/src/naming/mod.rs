@@ -10,6 +10,7 @@ mod dry_run;
 pub(super) mod instance;
 mod instance_args;
 mod primary;
+mod primary_warnings;
 mod retire;
 pub(super) mod service;
 mod service_check;

@@ -2,6 +2,7 @@
 
 use super::check_text::cluster_argument;
 use super::dry_run::{self, DryRunArgs};
+use super::primary_warnings::warn_of_lost_roles;
 use super::timing::TimingArgs;
 use crate::arguments::{pair, script_setting};
 use crate::explain::check_source;
@@ -13,9 +14,8 @@ use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_base::shell;
 use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
 use muster_core::check_timing;
-use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::ids::DEFAULT_CLUSTER;
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP, NO_CHECKER};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -126,28 +126,6 @@ pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Optio
         shell::quote(client.key.namespace()),
         shell::quote(client.key.name()),
     ));
-}
-
-/// Warns if a service with one primary loses the check that tells its servers apart. `after` is the type of
-/// the new check, if that is known. Returns whether it has warned.
-pub(super) fn warn_of_lost_roles(
-    client: &ServiceClient<'_>,
-    before: &ServiceContents,
-    cluster: &str,
-    after: Option<&str>,
-) -> bool {
-    let may_report_roles = |kind: Option<&str>| kind.is_some_and(|kind| ![NO_CHECKER, "TCP"].contains(&kind));
-    let is_lost = before.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
-        && may_report_roles(before.check(cluster).map(EffectiveCheck::kind))
-        && !may_report_roles(after);
-    if is_lost {
-        warn(format!(
-            "{} has a single primary. Without a check that reports roles, its writers also get replicas and \
-             former primaries",
-            client.label()
-        ));
-    }
-    is_lost
 }
 
 /// Warns if all instances of a service are in other service clusters.

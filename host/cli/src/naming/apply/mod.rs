@@ -5,7 +5,8 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
-use super::service_check::{warn_of_lost_readiness, warn_of_lost_roles};
+use super::primary_warnings::warn_of_lost_roles;
+use super::service_check::warn_of_lost_readiness;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
