@@ -85,6 +85,11 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
     let file = node.directory().join("services.toml");
     std::fs::write(&file, "[[service]]\nname = 'db'\n").expect("written");
     let warning = "Without a check that reports roles";
-    prints(&node, &format!("apply {} --prune --dry-run", file.display()), 0, &[warning])?;
+    prints(
+        &node,
+        &format!("apply {} --prune --dry-run", file.display()),
+        0,
+        &[warning, "loses its single primary"],
+    )?;
     prints(&node, "service check db --reset", 0, &[warning, "-n public db --undo"])
 }

@@ -11,6 +11,21 @@ fn has_single_primary(state: &ServiceContents) -> bool {
     state.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
 }
 
+/// Warns if a service stops declaring a single primary.
+pub(super) fn warn_of_lost_primary(
+    client: &ServiceClient<'_>,
+    before: &ServiceContents,
+    after: &ServiceContents,
+) {
+    if has_single_primary(before) && !has_single_primary(after) {
+        warn(format!(
+            "{} loses its single primary, so its writers also get former primaries that accept writes. \
+             To keep it, declare `single-primary = true`",
+            client.label()
+        ));
+    }
+}
+
 /// Warns if a service with one primary loses the check that tells its servers apart. `after` is the type of
 /// the new check, if that is known. Returns whether it has warned.
 pub(super) fn warn_of_lost_roles(

@@ -5,7 +5,7 @@ mod bindings;
 mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
-use super::primary_warnings::warn_of_lost_roles;
+use super::primary_warnings::{warn_of_lost_primary, warn_of_lost_roles};
 use super::service_check::warn_of_lost_readiness;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
@@ -207,14 +207,19 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
         all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit()).await;
     }
     for ServicePlan { client, current, changes, .. } in plans {
+        let Some(state) = current else { continue };
         for change in changes {
-            if let (Request::ReplaceCheck { cluster, check }, Some(state)) = (&change.request, current) {
-                warn_of_lost_readiness(client, state.check(cluster));
-                warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
-                all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
-            }
-            if let (Request::RemoveCheck { cluster }, Some(state)) = (&change.request, current) {
-                warn_of_lost_roles(client, state, cluster, None);
+            match &change.request {
+                Request::ReplaceCheck { cluster, check } => {
+                    warn_of_lost_readiness(client, state.check(cluster));
+                    warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
+                    all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
+                }
+                Request::RemoveCheck { cluster } => {
+                    warn_of_lost_roles(client, state, cluster, None);
+                }
+                Request::SaveService { state: after, .. } => warn_of_lost_primary(client, state, after),
+                _ => {}
             }
         }
     }
