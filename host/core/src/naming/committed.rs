@@ -113,9 +113,11 @@ impl Naming {
                 }
             }
         }
-        if self.registry.services.contains_key(service) {
+        // After a restart, a service may be listed with last-known instances alone.
+        if self.registry.exists_here(service) {
             self.mark_changed(service);
-        } else {
+        }
+        if !self.registry.services.contains_key(service) {
             self.find_orphan_overlays(now, service);
         }
     }

@@ -145,6 +145,21 @@ fn overlays_apply_to_last_known_instances_and_do_not_expire() {
 }
 
 #[test]
+fn change_of_an_overlay_is_pushed_before_any_provider_has_returned() {
+    let mut node = node_with_last_known(vec![at(80), at(81)]);
+    node.subscribe("");
+    node.run_to(1_000);
+    let disabled = Overlay { enabled: Some(false), ..Overlay::default() };
+    for (overlay, until) in [(Some(disabled), 2_000), (None, 3_000)] {
+        let is_enabled = overlay.is_none();
+        node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
+        assert_eq!(node.published[&web()].instances[0].enabled, is_enabled);
+        node.run_to(until);
+    }
+    assert_eq!(node.pushes.len(), 3);
+}
+
+#[test]
 fn overlay_expires_only_after_the_last_known_instances_of_its_service_are_gone() {
     let mut node = node_with_last_known(vec![at(80)]);
     node.propose(Command::SetOverlay {
