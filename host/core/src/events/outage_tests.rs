@@ -149,6 +149,21 @@ fn short_failure_while_shutting_down_is_a_stop() {
 }
 
 #[test]
+fn service_that_was_first_seen_down_is_an_outage_for_subscribers_after_its_stop() {
+    let mut story = Story::new(&[silent(1)]);
+    assert_eq!(story.wait(1).set(&[]).states(), [Down, Idle]);
+    assert_eq!(story.wait(HOUR).states(), [Idle, Idle]);
+}
+
+#[test]
+fn service_stays_down_until_the_departure_of_its_last_instance_is_observed() {
+    let mut story = Story::new(&[working(1)]);
+    // Readers get a snapshot before the tracker does.
+    story.set(&[failing(1)]).wait(10).instances.clear();
+    assert_eq!(story.states(), [Down, Down]);
+}
+
+#[test]
 fn stop_is_an_outage_only_for_subscribers_and_for_an_hour() {
     let mut story = Story::new(&[working(1)]);
     assert_eq!(story.set(&[]).wait(HOUR - 1).states(), [Down, Idle]);

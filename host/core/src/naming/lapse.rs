@@ -32,7 +32,8 @@ pub enum LapseReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "SharedLapse", into = "SharedLapse")]
 pub struct Lapse {
-    /// Its start. For a service that starts from nothing, that is the end of its first grace.
+    /// Its start. For a service that starts from nothing, that is the end of its first grace, unless it is
+    /// down sooner.
     pub since: Millis,
     /// Until then, instances that have yet to pass are not an outage by themselves.
     pub grace_end: Millis,

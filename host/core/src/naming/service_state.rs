@@ -104,6 +104,8 @@ impl ServiceState {
             HealthCounts { blind: 1.., .. } => Self::Unknown,
             HealthCounts { failing: 1.., .. } | HealthCounts { standby: 1.., .. } => Self::Down,
             _ if lapse.is_some_and(|lapse| lapse.is_outage(now, is_subscribed)) => Self::Down,
+            // The lapse follows the instances by a moment, and has yet to record how they ended.
+            _ if counts.is_empty() && lapse.is_some_and(|lapse| lapse.down_since.is_some()) => Self::Down,
             _ if counts.is_empty() => Self::Idle,
             _ if is_overdue => Self::Down,
             _ => Self::Starting,

@@ -153,6 +153,7 @@ impl Lapses {
         }
         let is_down = ServiceState::of(now, counts, Some(&*lapse), false, true) == ServiceState::Down;
         lapse.down_since = (is_down && outcome.is_none()).then(|| lapse.down_since.unwrap_or(now));
+        lapse.since = lapse.since.min(lapse.down_since.unwrap_or(lapse.since));
         outcome
     }
 
