@@ -1,13 +1,13 @@
 //! `muster service primary`: shows or sets the recorded primary of a service.
 
 use super::instance_args::{InstanceSelector, address};
+use super::primary_warnings::has_single_primary;
 use crate::output::{OutputArgs, date, rows};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, print_line, warn};
 use muster_api::naming::{ChoosePrimary, ServiceContents, format_address};
 use muster_base::escape;
 use muster_command::service_client::ServiceClient;
-use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::naming::{PrimaryStatus, RivalServer, ServerAddress};
 use serde_json::json;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn run(arguments: &PrimaryArgs) -> Result<u8, Failure> {
 
 fn status_of(client: &ServiceClient<'_>, state: &ServiceContents) -> Result<PrimaryStatus, Failure> {
     state.primary.clone().ok_or_else(|| {
-        Failure::failed(if state.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true") {
+        Failure::failed(if has_single_primary(state) {
             "the node records no primary, because it is older than 0.9.0; upgrade all members".to_owned()
         } else {
             format!(

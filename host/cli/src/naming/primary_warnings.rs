@@ -7,7 +7,7 @@ use muster_command::service_client::ServiceClient;
 use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::service::NO_CHECKER;
 
-fn has_single_primary(state: &ServiceContents) -> bool {
+pub(super) fn has_single_primary(state: &ServiceContents) -> bool {
     state.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
 }
 
