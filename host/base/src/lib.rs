@@ -5,6 +5,7 @@ pub mod clock;
 pub mod date;
 pub mod escape;
 pub mod histogram;
+pub mod log_limit;
 pub mod machine;
 pub mod request_trace;
 pub mod secret;

@@ -7,6 +7,7 @@ use super::transport::GrpcTransport;
 use crate::by_address::ConnectionTicket;
 use crate::tls::MaybeTlsStream;
 use futures_util::FutureExt;
+use muster_base::log_limit::LogLimit;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::Millis;
 use std::net::SocketAddr;
@@ -52,10 +53,13 @@ impl GrpcServer {
         source: ConnectionSource,
         tasks: &Tasks,
     ) {
+        static LOG_LIMIT: LogLimit = LogLimit::new();
         let connection = Arc::new(Connection::new(self.clock.now(), remote, source));
         let Some(ticket) = self.connections.add(&connection, &self.options) else {
             increment(&self.metrics.refused);
-            tracing::warn!(%remote, "too many gRPC connections; rejecting a new one");
+            if let Some(skipped) = LOG_LIMIT.admit() {
+                tracing::warn!(%remote, skipped, "too many gRPC connections; rejecting a new one");
+            }
             return;
         };
         let server = self.clone();

@@ -2,6 +2,7 @@
 
 use super::PublishedServices;
 use arc_swap::ArcSwap;
+use muster_base::log_limit::LogLimit;
 use muster_cluster::MemberLinks;
 use muster_core::audit::ResourceChange;
 use muster_core::cluster::NodeId;
@@ -122,8 +123,11 @@ impl EffectExecutors {
                     }
                 }
                 Effect::Propose { command, transitions } => {
-                    if self.proposals.try_send(Proposal { command, transitions }).is_err() {
-                        tracing::warn!("too many pending durable writes; postponing one");
+                    static LOG_LIMIT: LogLimit = LogLimit::new();
+                    if self.proposals.try_send(Proposal { command, transitions }).is_err()
+                        && let Some(skipped) = LOG_LIMIT.admit()
+                    {
+                        tracing::warn!(skipped, "too many pending durable writes; postponing one");
                     }
                 }
             }

@@ -3,6 +3,7 @@
 use crate::naming::{NamingHandle, Proposal};
 use futures_util::{FutureExt, StreamExt, stream};
 use muster_base::clock::Clock;
+use muster_base::log_limit::LogLimit;
 use muster_base::tasks::Tasks;
 use muster_core::ServiceKey;
 use muster_core::persist::Command;
@@ -60,13 +61,16 @@ fn weight(command: &Command) -> u32 {
 }
 
 async fn commit(naming: NamingHandle, clock: Clock, Proposal { command, transitions }: Proposal) {
+    static LOG_LIMIT: LogLimit = LogLimit::new();
     let written = naming.propose_raw::<DeleteOutcome>(command);
     let result = match AuditContext::for_health_checks(transitions, clock.date()) {
         Some(audit) => audit.scope(written).await,
         None => written.await,
     };
-    if let Err(error) = result {
-        tracing::warn!(error = &error as &dyn std::error::Error, "durable write failed");
+    if let Err(error) = result
+        && let Some(skipped) = LOG_LIMIT.admit()
+    {
+        tracing::warn!(error = &error as &dyn std::error::Error, skipped, "durable write failed");
     }
 }
 

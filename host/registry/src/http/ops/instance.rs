@@ -16,6 +16,7 @@ use arcstr::ArcStr;
 use bytes::Bytes;
 use http::StatusCode;
 use muster_api::naming::UpdatedInstances;
+use muster_base::log_limit::LogLimit;
 use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
@@ -249,7 +250,10 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
             call.app.naming.subscribe(call.client(), subscription(call, &service, ip, port, clusters)).await
     {
         // The client still gets its list, and will poll again soon.
-        tracing::warn!(%service, %error, "failed to record a subscription");
+        static LOG_LIMIT: LogLimit = LogLimit::new();
+        if let Some(skipped) = LOG_LIMIT.admit() {
+            tracing::warn!(%service, %error, skipped, "failed to record a subscription");
+        }
     }
     let caller = call.client();
     let (hosts, protected) =
