@@ -334,7 +334,8 @@ OTHERS = [
         steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
     ),
     Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
-    Suite("seeds", "more seeds of the cluster simulation", cores=BACKGROUND, steps=(scenarios.simulation_seeds,)),
+    # At the lowest priority, beside the other suites of `release`, it would run into its timeout.
+    Suite("seeds", "more seeds of the cluster simulation", cores=OWN_CORES, steps=(scenarios.simulation_seeds,)),
     Suite("rollouts", "rollouts in a cluster, also of generated wrong plugins", cores=OWN_CORES, tests=SLOW_ROLLOUTS),
     Suite(
         "all-accidents",
