@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn flood_is_one_line_per_interval_with_the_number_of_skipped_ones() {
-        let (limit, start) = (LogLimit::new(), Instant::now());
+        let limit = LogLimit::new();
+        let start = Instant::now();
         let times = (0..2_500).map(|tick| start + Duration::from_millis(10 * tick));
         assert_eq!(times.filter_map(|now| limit.admit_at(now)).collect::<Vec<_>>(), [0, 999, 999]);
     }
