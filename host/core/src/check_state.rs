@@ -99,7 +99,7 @@ pub(crate) struct Newcomer {
     pub readiness: bool,
     /// Whether a probe has failed. Only recorded under `--readiness`.
     pub has_failed: bool,
-    /// The code and message of that probe, separated by a space. Only recorded for an ephemeral instance.
+    /// The code and message of that probe, separated by a space.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<ArcStr>,
 }
@@ -353,7 +353,7 @@ pub struct CheckUpdate {
     pub registration: Option<u64>,
     /// The result.
     pub finding: Finding,
-    /// The verdict behind a recovery, or behind the failed probe of an ephemeral newcomer.
+    /// The verdict behind a recovery, or behind the failed probe of a newcomer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

@@ -82,9 +82,8 @@ types! {
     #[derive(Default)]
     pub struct CheckProgress {
         /// Its health and the state of its check in one word. It reflects `concerns` only where those are
-        /// given. Absent before 0.9.0.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub health: Option<InstanceHealth>,
+        /// given.
+        pub health: InstanceHealth,
         /// Absent if no check covers the instance.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_state: Option<CheckState>,
@@ -128,7 +127,7 @@ codes! {
     pub enum ReadConsistency { Local, Strong }
 
     /// The health of an instance as operators see it. The first value that applies wins.
-    #[derive(strum::IntoStaticStr)]
+    #[derive(Default, strum::IntoStaticStr)]
     #[strum(serialize_all = "kebab-case")]
     pub enum InstanceHealth {
         Standby,
@@ -141,6 +140,7 @@ codes! {
         Flapping,
         Warning,
         Healthy,
+        #[default]
         #[serde(other)]
         #[schemars(skip)]
         Unknown,
@@ -182,7 +182,7 @@ impl CheckProgress {
         let held_back = service.is_held_back(instance);
         let listed = (instance.enabled && !held_back).then_some(health);
         let details = Self {
-            health: None,
+            health: InstanceHealth::Unknown,
             check_state: instance.check_state(),
             held_back,
             unverified: listed == Some(Health::Blind) && instance.check.awaits_readiness(),
@@ -190,18 +190,13 @@ impl CheckProgress {
             unready: listed == Some(Health::Starting { has_failed: true }),
             concerns,
         };
-        Self { health: Some(InstanceHealth::of(instance.healthy, &details)), ..details }
+        Self { health: InstanceHealth::of(instance.healthy, &details), ..details }
     }
 }
 
 impl InstanceState {
     pub fn address(&self) -> String {
         format_address(&self.ip, self.port)
-    }
-
-    /// Returns the node's word for its health. A node of 0.8.0 sends only the details.
-    pub fn health(&self) -> InstanceHealth {
-        self.check.health.unwrap_or_else(|| InstanceHealth::of(self.healthy, &self.check))
     }
 }
 
@@ -244,30 +239,23 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn word(mut fields: Value) -> &'static str {
-        let instance = json!({
-            "ip": "127.0.0.1", "port": 80, "clusterName": "DEFAULT", "weight": 1, "enabled": true, "metadata": {},
-        });
-        fields.as_object_mut().unwrap().extend(instance.as_object().unwrap().clone());
-        serde_json::from_value::<InstanceState>(fields).unwrap().health().as_str()
+    fn word(is_healthy: bool, mut details: Value) -> &'static str {
+        details["health"] = json!("of-a-later-release");
+        let details: CheckProgress = serde_json::from_value(details).unwrap();
+        assert_eq!(details.health, InstanceHealth::Unknown);
+        InstanceHealth::of(is_healthy, &details).as_str()
     }
 
     #[test]
-    fn word_of_the_node_wins_over_the_details() {
-        assert_eq!(word(json!({"healthy": false, "standby": true, "health": "unhealthy"})), "unhealthy");
-        assert_eq!(word(json!({"healthy": true, "health": "of-a-later-release"})), "unknown");
-    }
-
-    #[test]
-    fn details_give_the_word_if_the_node_sends_none() {
+    fn first_word_that_applies_wins() {
         let pending = |kind| {
             let concern =
                 json!({"kind": kind, "instances": 1, "since": 0, "code": "", "message": "", "failures": 0});
-            json!({"healthy": true, "checkState": "pending", "concerns": [concern]})
+            json!({"checkState": "pending", "concerns": [concern]})
         };
-        assert_eq!(word(json!({"healthy": false, "standby": true})), "standby");
-        assert_eq!(word(json!({"healthy": true, "checkState": "pending", "heldBack": true})), "held-back");
-        assert_eq!(word(pending("unchecked")), "unchecked");
-        assert_eq!(word(pending("flapping")), "pending");
+        assert_eq!(word(false, json!({"standby": true})), "standby");
+        assert_eq!(word(true, json!({"checkState": "pending", "heldBack": true})), "held-back");
+        assert_eq!(word(true, pending("unchecked")), "unchecked");
+        assert_eq!(word(true, pending("flapping")), "pending");
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn without_copies<'a>(
 /// Returns whether a new check has to pass an instance, because clients get it as healthy.
 fn must_pass(instance: &InstanceState) -> bool {
     use InstanceHealth::{HeldBack, Standby, Unhealthy};
-    instance.spared || !matches!(instance.health(), Unhealthy | Standby | HeldBack)
+    instance.spared || !matches!(instance.check.health, Unhealthy | Standby | HeldBack)
 }
 
 pub(super) fn warn_of_copies(subject: &str, copied: usize) {

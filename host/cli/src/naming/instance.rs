@@ -232,7 +232,7 @@ fn cells(instance: &InstanceState) -> Vec<String> {
     vec![
         instance.address(),
         instance.cluster_name.clone(),
-        instance.health().as_str().into(),
+        instance.check.health.as_str().into(),
         yes_or_no(*enabled).into(),
         weight.to_string(),
         or_dash(pairs(metadata)),

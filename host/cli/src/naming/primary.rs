@@ -1,7 +1,6 @@
 //! `muster service primary`: shows or sets the recorded primary of a service.
 
 use super::instance_args::{InstanceSelector, address};
-use super::primary_warnings::has_single_primary;
 use crate::output::{OutputArgs, date, rows};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, print_line, warn};
@@ -41,16 +40,11 @@ pub(super) async fn run(arguments: &PrimaryArgs) -> Result<u8, Failure> {
 
 fn status_of(client: &ServiceClient<'_>, state: &ServiceContents) -> Result<PrimaryStatus, Failure> {
     state.primary.clone().ok_or_else(|| {
-        Failure::failed(if has_single_primary(state) {
-            "the node records no primary, because it is older than 0.9.0; upgrade all members".to_owned()
-        } else {
-            format!(
-                "service {} does not declare a single primary; run \
-                 `muster service update {} --single-primary`",
-                client.label(),
-                client.arguments()
-            )
-        })
+        Failure::failed(format!(
+            "service {} does not declare a single primary; run `muster service update {} --single-primary`",
+            client.label(),
+            client.arguments()
+        ))
     })
 }
 
@@ -81,8 +75,7 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
                 date(since)
             )
         }
-        None if status.has_record => format!("No server is recorded as the primary of {service}."),
-        None => format!("The primary of {service} is not recorded until all members are upgraded."),
+        None => format!("No server is recorded as the primary of {service}."),
     });
     let arguments = client.arguments();
     if status.lacks_roles {
@@ -110,9 +103,7 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
     };
     rows(&["ADDRESS", "CLUSTER", "GETS WRITERS"], status.rivals.iter().map(cells));
     print_line("\nDemote, stop or disable all but the right server.");
-    if status.has_record {
-        print_line(&format!("If that is one of these, run `muster service primary {arguments} HOST:PORT`."));
-    }
+    print_line(&format!("If that is one of these, run `muster service primary {arguments} HOST:PORT`."));
 }
 
 /// Returns the status once it `holds`, or after the time for a probe.
@@ -143,7 +134,7 @@ async fn choose(
     let is_recorded = |status: &PrimaryStatus| status.recorded.as_ref() == Some(&server);
     // The server may have been promoted a moment ago.
     let is_seen = |status: &PrimaryStatus| status.rivals.iter().any(|rival| rival.server == server);
-    await_probe(client, |status| !status.has_record || is_recorded(status) || is_seen(status)).await?;
+    await_probe(client, |status| is_recorded(status) || is_seen(status)).await?;
     client.server.call(&ChoosePrimary { instance: client.instance(instance) }).await?;
 
     let status = await_probe(client, |status| status.is_working || !is_recorded(status)).await?;

@@ -7,7 +7,7 @@ use muster_command::service_client::ServiceClient;
 use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::service::NO_CHECKER;
 
-pub(super) fn has_single_primary(state: &ServiceContents) -> bool {
+fn has_single_primary(state: &ServiceContents) -> bool {
     state.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
 }
 
@@ -50,7 +50,7 @@ pub(super) fn warn_of_lost_roles(
 
 /// Warns that a failover tool knows nothing of drains.
 pub(super) fn warn_of_disabled_standby(instance: &InstanceState) {
-    if instance.health() == InstanceHealth::Standby {
+    if instance.check.health == InstanceHealth::Standby {
         warn(format!(
             "{} is a standby. Keep your failover tool from promoting it: while it is disabled, it gets no \
              writers, and a former primary that returns gets them again",

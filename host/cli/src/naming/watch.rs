@@ -72,7 +72,7 @@ fn describe(instance: &InstanceState) -> String {
         "{}  {}  {}  {}  weight {}  {}",
         instance.address(),
         instance.cluster_name,
-        instance.health().as_str(),
+        instance.check.health.as_str(),
         if values.enabled { "enabled" } else { "disabled" },
         values.weight,
         or_dash(pairs(&values.metadata))

@@ -30,7 +30,6 @@ export function ServiceStatus({ status }: { status: ServiceState }): JSX.Element
 }
 
 export type InstanceHealth = Schemas['InstanceHealth'];
-type Checked = Pick<Schemas['ServiceInstance'], 'health' | 'healthy' | 'checkState' | 'standby'>;
 
 /** Worst first. */
 export const INSTANCE_TONES: Record<InstanceHealth, Tone> = {
@@ -43,13 +42,6 @@ export const INSTANCE_TONES: Record<InstanceHealth, Tone> = {
   healthy: 'good',
   standby: 'muted',
 };
-
-/** Returns the node's word. A node of 0.8.0 sends none, and may respond during an upgrade behind a load balancer. */
-export function instanceHealth({ health, healthy, checkState, standby }: Checked): InstanceHealth {
-  if (health) return health;
-  if (!healthy) return standby ? 'standby' : 'unhealthy';
-  return checkState === 'pending' ? 'pending' : 'healthy';
-}
 
 export function InstanceStatus({ state }: { state: InstanceHealth }): JSX.Element {
   const tone = INSTANCE_TONES[state];

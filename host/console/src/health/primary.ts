@@ -11,7 +11,6 @@ export const primaryText = {
     (address, since) => `已记录的主实例：${address}（自 ${since} 起）`,
   ),
   empty: tr('No primary is recorded', '尚未记录主实例'),
-  awaitsUpgrade: tr('No primary is recorded until all members are upgraded', '所有节点升级后才会记录主实例'),
   noWriters: tr('Writers get no primary', '写入方拿不到主实例'),
   rivals: tr(
     (addresses: string[]) => `Writable, but not recorded: ${addresses.join(', ')}`,
@@ -34,9 +33,9 @@ export const primaryText = {
 };
 
 /** Says which server is recorded, and since when. */
-export function recordText({ hasRecord, recorded, since }: Status): string {
+export function recordText({ recorded, since }: Status): string {
   if (recorded && since) return primaryText.recorded(recorded.address, time(since));
-  return hasRecord ? primaryText.empty : primaryText.awaitsUpgrade;
+  return primaryText.empty;
 }
 
 /** Names the other servers that accept writes, and says what writers get instead of the recorded one. */

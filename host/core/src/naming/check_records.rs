@@ -100,7 +100,7 @@ impl Naming {
         let Some(instance) = instance.filter(|one| one.metadata_id() == update.metadata_id) else { return };
         if update.finding == Finding::Recovered {
             let subject = Subject { service: self.registry.view(service), instance };
-            return self.checks.confirm_recovery(subject, update.reason.as_deref());
+            return self.checks.confirm_recovery(subject, update.reason.as_deref().unwrap_or_default());
         }
         // A member that lags may probe with a replaced check. The newcomer would then count as one that
         // arrived under that check, and get calls.

@@ -42,11 +42,6 @@ impl Naming {
         self.checks.replace_rules(now, &mut self.registry, rules);
     }
 
-    /// Records whether a voter may run the previous release. No primary is recorded until none does.
-    pub fn set_awaits_upgrade(&mut self, awaits_upgrade: bool) {
-        self.checks.set_awaits_upgrade(awaits_upgrade);
-    }
-
     /// Returns the targets that this node probes with `plugin`.
     pub fn probed_targets(&mut self, plugin: &str) -> ProbedTargets {
         self.checks.probed_targets(&self.registry, plugin)

@@ -95,7 +95,7 @@ impl Lapse {
     }
 }
 
-/// A lapse between members, in fields that 0.8.0 reads and writes.
+/// A lapse as members exchange it.
 #[derive(Serialize, Deserialize)]
 struct SharedLapse {
     since: Millis,

@@ -46,7 +46,7 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
     /// The serial of the last version that was active without accepted differences when its review was
-    /// replaced. No operation reads it, so it does no harm that a member of 0.8.0 does not set it.
+    /// replaced. No operation reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unaccepted_serial: Option<u64>,
     /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.

@@ -44,7 +44,8 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::SteadyInstanceCausesNoWrites => (&[B::WritesEveryHeartbeat], kills),
         I::AbsenceRevivesNothing => (&[B::MissesItsAbsence], absent),
         I::SubscriberHoldsCurrentList => (&[B::DropsRetries, B::HidesTheFilter], outages),
-        I::OnePrimary | I::FormerPrimaryStaysOut => (&[B::InfersThePrimary], calm),
+        I::OnePrimary => (&[B::KeepsNoRecord], calm),
+        I::FormerPrimaryStaysOut => (&[B::PrefersTheFirstServer], calm),
         I::NoCopyBesideAWorkingInstance => (&[B::MixesCopies], with_sites),
         I::SitesChangeNoState => (&[B::ListsCopiesAsOwn], with_sites),
         I::WritersFollowAPromotion => (&[B::DropsPromotions], calm),
@@ -56,7 +57,9 @@ fn assert_detects(invariant: Invariant, bug: InjectedBug, plan: impl Fn(u64) -> 
         let world = || World::new(seed, FaultPlan { injected_bug: Some(bug), ..plan(seed) });
         let run = || match bug {
             InjectedBug::MissesItsAbsence => world().run_absence(Absence::FrozenBesideOlderRelease),
-            InjectedBug::InfersThePrimary | InjectedBug::DropsPromotions => world().run_failovers(),
+            InjectedBug::KeepsNoRecord
+            | InjectedBug::PrefersTheFirstServer
+            | InjectedBug::DropsPromotions => world().run_failovers(),
             _ => world().run(),
         };
         catch_unwind(AssertUnwindSafe(run)).err()?.downcast_ref::<String>().cloned()

@@ -234,23 +234,21 @@ fn an_operator_moves_the_writers_at_once() {
 }
 
 #[test]
-fn an_upgrade_after_a_failover_records_the_listed_primary_without_a_gap() {
+fn no_server_becomes_a_primary_before_the_record_exists() {
     let mut world = World::new(0, CALM);
-    world.set_awaits_upgrade(true);
-    world.start_databases(true, false);
-    world.set_server(A, Stopped);
+    world.expect_inherited(&[A, B, C]);
+    world.start_databases(false, false);
+    assert_last(&mut world, &[A]);
+    world.lose_first_record(true);
+    world.declare_single_primary(true);
     world.set_server(B, Writable);
-    world.wait(A_WHILE);
-    world.set_server(A, Writable);
+    assert_next(&mut world, A_WHILE, &[&[A]]);
+    world.lose_first_record(false);
+    assert_next(&mut world, A_WHILE, &[&[A]]);
+
+    world.set_server(A, Stopped);
     world.wait(A_WHILE);
     assert_last(&mut world, &[B]);
-    world.set_awaits_upgrade(false);
-    assert_next(&mut world, A_WHILE, &[&[B]]);
-
-    world.set_server(B, Stopped);
-    assert_next(&mut world, MINUTE, &[&[B], NOTHING]);
-    world.set_server(C, Writable);
-    assert_next(&mut world, A_WHILE, &[NOTHING, &[C]]);
 }
 
 #[test]

@@ -6,7 +6,6 @@ use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::report::member_name;
 use crate::status::MembersView;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, TrialRole,
@@ -25,8 +24,6 @@ pub(super) struct ClusterView {
     /// This node and the connected voters.
     alive: BTreeSet<u64>,
     voter_count: usize,
-    /// Whether there are other members to share files with, and all voters know how.
-    can_share: bool,
 }
 
 impl ClusterView {
@@ -79,8 +76,6 @@ impl RolloutTask {
             node: status.node_id,
             is_leader: status.role == RaftRole::Leader && status.leader.is_some(),
             voter_count: voters.clone().count(),
-            can_share: self.context.links.is_some()
-                && self.context.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok(),
             alive: voters.filter(|id| *id == status.node_id || connected.contains(id)).collect(),
         };
         let since = self.leaderless_since.unwrap_or_else(|| self.context.clock.now());
@@ -126,7 +121,10 @@ impl RolloutTask {
         let from_directory = from_directory.map(|files| &files.digests).chain(&plugin.file);
         MemberVersions {
             node: self.cluster.node,
-            shareable: from_directory.filter(|_| self.cluster.can_share).map(PluginDigests::id).collect(),
+            shareable: from_directory
+                .filter(|_| self.context.links.is_some())
+                .map(PluginDigests::id)
+                .collect(),
             stored: entry.trusted().map(|files| files.digests.clone()).collect(),
             running: entry.active,
             is_provisional: entry.is_provisional,
@@ -245,8 +243,6 @@ impl RolloutTask {
             "it refuses unsigned plugins. Sign them with a key that it trusts, and install them"
         } else if !self.has_directory {
             "it has no plugins.directory. Set one and restart it, or install them with a trusted signature"
-        } else if self.context.links.is_some() && !self.cluster.can_share {
-            "unsigned files travel only once all members are upgraded. Copy them into its plugins.directory"
         } else {
             "no plugin directory has had them. Copy them into plugins.directory"
         }

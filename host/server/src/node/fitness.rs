@@ -9,7 +9,6 @@ use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::{DataState, Defect, Fitness, FitnessTracker, Observation};
 use muster_core::cluster::write_failure::{ProposeErrorKind, WriteFailure};
 use muster_core::naming::Naming;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_raft::{IdentityRejection, JoinState, NotLoaded, ProposeError, RaftRole, RaftStatus, Store};
 use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
@@ -37,7 +36,7 @@ pub(super) struct FitnessMonitor {
 pub(super) struct MonitorState {
     tracker: FitnessTracker,
     /// The fitness that the naming state has got, and whether a voter was yet to be upgraded then.
-    delivered: Option<(Fitness, bool)>,
+    delivered: Option<Fitness>,
 }
 
 /// Sets the status that holds until the first observation. Only a standalone node has caught up this early.
@@ -92,14 +91,9 @@ impl FitnessMonitor {
         if fitness.is_current() && !previous.is_current() {
             self.publish_lists().await;
         }
-        let awaits_upgrade = self.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_err();
-        let deliver = move |naming: &mut Naming, now| {
-            naming.set_awaits_upgrade(awaits_upgrade);
-            naming.set_fitness(now, fitness);
-        };
-        let observed = Some((fitness, awaits_upgrade));
-        if state.delivered != observed && self.binder.naming.step(deliver).await.is_ok() {
-            state.delivered = observed;
+        let deliver = move |naming: &mut Naming, now| naming.set_fitness(now, fitness);
+        if state.delivered != Some(fitness) && self.binder.naming.step(deliver).await.is_ok() {
+            state.delivered = Some(fitness);
         }
         let not_loaded = not_loaded.map(|error| error.to_string());
         let reason = self.defect_reason(fitness, &seen).or_else(|| not_current_reason(&join_state));

@@ -26,7 +26,7 @@ function PrimaryNotice({ service }: { service: Schemas['ServiceSummary'] }): JSX
       <strong>{isConflict ? problems.primaryConflict(serviceName) : problems.noPrimary(serviceName)}</strong>
       <div>{writersText(primary)}</div>
       <div>
-        {isConflict ? primaryText.resolve : primaryText.restore} {isConflict && primary.hasRecord && primaryText.choose}
+        {isConflict ? primaryText.resolve : primaryText.restore} {isConflict && primaryText.choose}
       </div>
       {isConflict && <CopyField text={serviceCommand('primary', service)} />}
     </Notice>

@@ -70,10 +70,9 @@ impl HealthChecks {
     ) {
         let record = &subject.instance.check;
         if record.awaits_readiness() && !record.is_known_unready() {
-            // The rows of all members must be equal, and 0.8.0 would not store the reason.
-            let reason = subject.instance.ephemeral.then(|| format!("{} {}", verdict.code, verdict.message));
+            let reason = format!("{} {}", verdict.code, verdict.message);
             let finding = Finding::NotReady { revision: check.coverage.revision.clone() };
-            self.report_with_reason(id, subject, finding, reason.as_deref());
+            self.report_with_reason(id, subject, finding, Some(&reason));
         }
         if !subject.is_healthy() {
             self.renew_failure(id, subject, check);
@@ -118,10 +117,8 @@ impl HealthChecks {
     }
 
     /// Proposes the recovery that the probing member has found, for a client that is connected to this one.
-    pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>, reason: Option<&str>) {
+    pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>, reason: &str) {
         if !subject.is_healthy() {
-            // A member of 0.8.0 sends no reason.
-            let reason = reason.unwrap_or("host.relayed the check passes on another member");
             self.proposals.set_health(subject, true, reason, None);
         }
     }

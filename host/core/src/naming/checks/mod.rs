@@ -21,7 +21,6 @@ mod findings;
 mod groups;
 mod history;
 mod host_queue;
-mod inferred_primary;
 mod lateness;
 mod leftovers;
 mod limits;

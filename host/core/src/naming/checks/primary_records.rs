@@ -46,8 +46,6 @@ pub(super) struct PrimaryRecords {
     retry_at: Option<Millis>,
     /// When the doubts end, once this member is fresh again.
     pub doubts_end: Option<Millis>,
-    /// Whether a voter may be unable to apply a record.
-    pub awaits_upgrade: bool,
 }
 
 impl PrimaryRecords {
@@ -71,10 +69,6 @@ pub(in crate::naming) struct RegistryKnowledge {
 }
 
 impl HealthChecks {
-    pub(in crate::naming) fn set_awaits_upgrade(&mut self, awaits_upgrade: bool) {
-        self.primaries.awaits_upgrade = awaits_upgrade;
-    }
-
     pub(in crate::naming) fn primary_record(&self, service: &ServiceKey) -> Option<&Arc<PrimaryRecord>> {
         self.primaries.by_service.get(service).map(|local| &local.record)
     }
@@ -172,7 +166,7 @@ impl HealthChecks {
         let may_propose = known.is_loaded && self.cut_off_since.is_none();
         let Some(local) = self.primaries.by_service.get_mut(service.key) else {
             let needs_record = declares_single_primary(service);
-            if needs_record && may_propose && !self.primaries.awaits_upgrade {
+            if needs_record && may_propose {
                 self.proposals.start_primary(service.key, passing_with_role(service));
             }
             return needs_record;

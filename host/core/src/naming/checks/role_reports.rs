@@ -40,6 +40,15 @@ impl HealthChecks {
         self.probed_revision(id) != self.standing_revision(subject)
     }
 
+    /// Lets no server become a primary before its service has a record. The record is proposed as soon as the
+    /// service declares a single primary, and all servers are probed again once it is committed.
+    pub(super) fn await_record(verdict: &mut Verdict) {
+        if verdict.outcome.is_pass() && Role::of(verdict) == Some(Role::Primary) {
+            let message = "the server accepts writes, but the record of the primary is not created yet";
+            *verdict = Verdict::from_host(Outcome::Inconclusive, "host.unrecorded", message);
+        }
+    }
+
     /// Fails a writable server that the record does not admit, and would not after this verdict either.
     /// Returns whether the verdict sets the health at once, because the record has decided it.
     pub(super) fn follow_record(record: &PrimaryRecord, subject: Subject<'_>, verdict: &mut Verdict) -> bool {

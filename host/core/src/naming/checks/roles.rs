@@ -13,10 +13,11 @@ const MAX_SEARCHED_INSTANCES: usize = 1_000;
 impl HealthChecks {
     /// Fails a second primary. Returns whether the role in the verdict sets the health at once.
     pub(super) fn weigh_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &mut Verdict) -> bool {
-        let is_decided = match self.primary_record(subject.service.key) {
-            Some(record) => Self::follow_record(record, subject, verdict),
-            None => subject.expects_single_primary() && self.infer_primary(subject, verdict),
-        };
+        let record = self.primary_record(subject.service.key);
+        if record.is_none() && subject.expects_single_primary() {
+            Self::await_record(verdict);
+        }
+        let is_decided = record.is_some_and(|record| Self::follow_record(record, subject, verdict));
         self.checks_here(id) && (self.track_role(id, subject, verdict) || is_decided)
     }
 
@@ -94,13 +95,11 @@ impl Subject<'_> {
     }
 
     /// Returns whether an instance other than this one meets `condition`.
-    pub(super) fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
-        self.is_any_listed(|one| one.sort_key() != self.instance.sort_key() && condition(one))
-    }
-
-    pub(super) fn is_any_listed(self, condition: impl Fn(&Instance) -> bool) -> bool {
+    fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
         let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
-        listed.take(MAX_SEARCHED_INSTANCES).any(|one| condition(one))
+        listed
+            .take(MAX_SEARCHED_INSTANCES)
+            .any(|one| one.sort_key() != self.instance.sort_key() && condition(one))
     }
 }

@@ -162,8 +162,7 @@ impl ServiceSnapshot {
         self.has_ephemeral_instances() && self.primary_record().is_none()
     }
 
-    /// Returns the record of its primary. It has one if it declares a single primary and all members are
-    /// upgraded.
+    /// Returns the record of its primary. It gets one as soon as it declares a single primary.
     pub fn primary_record(&self) -> Option<&PrimaryRecord> {
         self.checks.rare.as_ref()?.primary.as_deref()
     }

@@ -3,8 +3,8 @@
 use crate::facts;
 use crate::instance::Instance;
 use crate::naming::ServiceSnapshot;
-use crate::primary::ServerStanding;
-use crate::roles::{self, Role};
+use crate::primary::{PrimaryRecord, ServerStanding};
+use crate::roles;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ const MAX_NAMED_RIVALS: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PrimaryStatus {
-    /// Whether the cluster keeps a record. It does once all members run 0.9.0 or later.
+    /// False from the declaration until the cluster has created the record, which needs a quorum.
     pub has_record: bool,
     /// The recorded server. Null while the record is empty.
     pub recorded: Option<ServerAddress>,
@@ -70,23 +70,9 @@ impl ServiceSnapshot {
 
     /// Returns the enabled instances that accept writes, and are not the recorded primary.
     fn rivals(&self) -> Vec<&Arc<Instance>> {
-        match self.primary_record() {
-            Some(record) => {
-                let listed = record.rivals().filter_map(|(server, _)| self.instances.get_by_id(server));
-                listed.filter(|one| one.enabled).collect()
-            }
-            None => self.inferred_rivals(),
-        }
-    }
-
-    /// Without a record, all servers that act as a primary are rivals if there are several.
-    fn inferred_rivals(&self) -> Vec<&Arc<Instance>> {
-        let is_held_back =
-            |one: &Instance| one.enabled && Role::rejected(&one.metadata) == Some(Role::Primary);
-        let all = self.instances.iter().filter(|one| roles::is_listed_primary(one) || is_held_back(one));
-        let all: Vec<_> = all.collect();
-        let is_contested = all.len() > 1 && all.iter().any(|one| one.healthy);
-        if is_contested { all } else { Vec::new() }
+        let rivals = self.primary_record().into_iter().flat_map(PrimaryRecord::rivals);
+        let listed = rivals.filter_map(|(server, _)| self.instances.get_by_id(server));
+        listed.filter(|one| one.enabled).collect()
     }
 
     /// Returns the confirmed primaries, if the service declares that it has one. While another writable

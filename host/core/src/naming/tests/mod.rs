@@ -17,7 +17,6 @@ mod ephemeral_checks;
 mod facts;
 mod fitness;
 mod flapping;
-mod inferred_primary;
 mod last_known;
 mod outage;
 mod parked;

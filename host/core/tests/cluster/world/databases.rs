@@ -51,7 +51,8 @@ pub(super) struct Databases {
     pub(super) has_faulty_writes: bool,
     /// Members, each with the port of a server that it cannot reach.
     lost_routes: Vec<(usize, u16)>,
-    awaits_upgrade: bool,
+    /// Whether every proposal to create the record is lost.
+    loses_first_record: bool,
     /// That of each running member, and its incarnation.
     fitness: BTreeMap<usize, (u64, Fitness)>,
     pub(super) writers: Writers,
@@ -75,7 +76,7 @@ impl World {
         self.databases.passes_replicas = passes_replicas;
         self.schedule(0, Event::Database(DatabaseEvent::ReviewFitness));
         self.wait(5_000);
-        self.declare_single_primary(has_single_primary);
+        self.declare_single_primary(has_single_primary && !self.has_bug(InjectedBug::KeepsNoRecord));
         let checker = CheckerSettings { kind: "DATABASE".into(), ..CheckerSettings::default() };
         let settings = ClusterSettings { checker, ..ClusterSettings::default() }.with_hide_failing(true);
         let cluster = "DEFAULT".into();
@@ -130,6 +131,10 @@ impl World {
     /// Lets an operator choose the primary.
     pub(crate) fn choose_server(&mut self, port: u16) {
         self.databases.writers.chosen.insert(port);
+        self.record_server(port);
+    }
+
+    fn record_server(&mut self, port: u16) {
         let op = PrimaryOp::Choose(server_at(port).metadata_id());
         self.administer(&Command::Primary { service: orders_db(), op, at: self.millis(0) });
     }
@@ -138,8 +143,8 @@ impl World {
         self.databases.has_faulty_writes = true;
     }
 
-    pub(crate) fn set_awaits_upgrade(&mut self, awaits_upgrade: bool) {
-        self.databases.awaits_upgrade = awaits_upgrade;
+    pub(crate) fn lose_first_record(&mut self, is_lost: bool) {
+        self.databases.loses_first_record = is_lost;
     }
 
     pub(crate) fn set_server(&mut self, port: u16, state: Server) {
@@ -220,6 +225,10 @@ impl World {
     }
 
     pub(super) fn propose_for_database(&mut self, node: usize, command: &Command) {
+        let is_first_record = matches!(command, Command::Primary { op: PrimaryOp::Start { .. }, .. });
+        if is_first_record && self.databases.loses_first_record {
+            return;
+        }
         let luck = if self.databases.has_faulty_writes { self.up_to(9) } else { u64::MAX };
         let delay = match luck {
             0 => return,
@@ -246,6 +255,9 @@ impl World {
             }
             DatabaseEvent::ReviewFitness => {
                 (0..self.plan.nodes).for_each(|node| self.review_fitness(node));
+                if self.has_bug(InjectedBug::PrefersTheFirstServer) {
+                    self.record_server(1);
+                }
                 self.observe_writers();
                 self.schedule(FITNESS_INTERVAL, Event::Database(DatabaseEvent::ReviewFitness));
             }
@@ -268,10 +280,6 @@ impl World {
         if previous != Some(fitness) {
             self.databases.fitness.insert(node, (self.incarnation(node), fitness));
             self.step(node, |naming, now| naming.set_fitness(now, fitness));
-        }
-        let awaits_upgrade = self.databases.awaits_upgrade || self.has_bug(InjectedBug::InfersThePrimary);
-        if let Some(sim_node) = &mut self.nodes[node] {
-            sim_node.naming.set_awaits_upgrade(awaits_upgrade);
         }
         if has_quorum && !self.has_applied_all(node) {
             let delay = self.up_to(1_000);

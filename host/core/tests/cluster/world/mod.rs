@@ -133,8 +133,10 @@ pub(crate) enum InjectedBug {
     DropsRetries,
     /// The naming state does not learn that a service has a push filter.
     HidesTheFilter,
-    /// Each member infers the primary from its own list, as during an upgrade.
-    InfersThePrimary,
+    /// The declaration of a single primary is lost.
+    KeepsNoRecord,
+    /// The first primary takes the record whenever it accepts writes.
+    PrefersTheFirstServer,
     /// No result of a probe is stored once the first primary has gone.
     DropsPromotions,
     /// The state of a service is that of an earlier list.

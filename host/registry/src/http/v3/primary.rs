@@ -24,7 +24,7 @@ async fn choose(call: &Call<'_>) -> HttpResult {
             "the service does not declare a single primary; see `muster service update --single-primary`",
         ));
     };
-    let no_record = || ApiError::illegal("the cluster records no primary until all members are upgraded");
+    let no_record = || ApiError::illegal("the record of the primary is not created yet; try again");
     if !status.has_record {
         return Err(no_record());
     }

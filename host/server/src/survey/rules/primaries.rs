@@ -20,15 +20,9 @@ pub(super) fn of_primary(service: &ServiceSummary) -> Option<Problem> {
             "has a conflict of primaries: {record}; {others} that accept writes: {}",
             rivals.join(", ")
         );
-        let advice = if status.has_record {
-            format!(
-                "demote, stop or disable all but the right one, and record that with `{command} HOST:PORT`"
-            )
-        } else {
-            format!(
-                "see which get the writers with `{command}`; demote, stop or disable all but the right one"
-            )
-        };
+        let advice = format!(
+            "demote, stop or disable all but the right one, and record that with `{command} HOST:PORT`"
+        );
         return Some(service_problem(service, Code::ServiceMultiplePrimaries, &state, &advice));
     }
     (service.health.primaries == Some(0)).then(|| {
@@ -53,8 +47,7 @@ fn record_text(status: &PrimaryStatus) -> String {
             let effect = if status.is_working { "" } else { ", and writers get no server" };
             format!("{} is recorded since {since}{effect}", recorded.address)
         }
-        None if status.has_record => "no server is recorded".to_owned(),
-        None => "no server is recorded until all members are upgraded".to_owned(),
+        None => "no server is recorded".to_owned(),
     }
 }
 

@@ -5,7 +5,7 @@ import { useApi } from '../../../api/query';
 import { usePermission } from '../../../api/session';
 import { Page } from '../../../app/Page';
 import { pageTitles } from '../../../app/text';
-import { InstanceStatus, instanceHealth } from '../../../health/HealthStatus';
+import { InstanceStatus } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
 import { address, number } from '../../../lib/format';
 import { serviceHref, serviceOf } from '../../../lib/links';
@@ -58,7 +58,7 @@ const COLUMNS: Column<Located>[] = [
     title: instanceText.health,
     width: 120,
     phone: 'right',
-    cell: (row) => <InstanceStatus state={instanceHealth(row.instance)} />,
+    cell: (row) => <InstanceStatus state={row.instance.health} />,
   },
   { id: 'state', title: t.state, width: 180, phone: 'below-right', cell: State },
   {

@@ -2,7 +2,7 @@ import { Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { useApi } from '../../../api/query';
-import { InstanceStatus, instanceHealth } from '../../../health/HealthStatus';
+import { InstanceStatus } from '../../../health/HealthStatus';
 import { Strip, StripLegend } from '../../../health/Strip';
 import { failureText } from '../../../health/services';
 import { health } from '../../../health/text';
@@ -134,7 +134,7 @@ export function InstanceTable({
             title: t.health,
             width: selected ? 106 : 112,
             phone: 'right',
-            cell: (row) => <InstanceStatus state={instanceHealth(row)} />,
+            cell: (row) => <InstanceStatus state={row.health} />,
           },
           {
             id: 'effective',

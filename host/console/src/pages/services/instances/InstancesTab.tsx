@@ -1,7 +1,7 @@
 import { Boxes, Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { INSTANCE_TONES, type InstanceHealth, instanceHealth } from '../../../health/HealthStatus';
+import { INSTANCE_TONES, type InstanceHealth } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
 import { bindingsHref } from '../../../lib/links';
 import { hrefWith, useParam } from '../../../lib/router';
@@ -37,7 +37,7 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
     const byState = STATES.map((id) => ({
       id,
       label: health[id],
-      rows: found.filter((instance) => (instance.enabled ? instanceHealth(instance) : 'disabled') === id),
+      rows: found.filter((instance) => (instance.enabled ? instance.health : 'disabled') === id),
     }));
     return [{ id: '', label: common.all, rows: byState.flatMap(({ rows }) => rows) }, ...byState];
   }, [instances, filter, cluster]);

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
-import { INSTANCE_TONES, type InstanceHealth, instanceHealth } from '../../../health/HealthStatus';
+import { INSTANCE_TONES, type InstanceHealth } from '../../../health/HealthStatus';
 import { causes, health } from '../../../health/text';
 import { address, preciseTime, shellQuote } from '../../../lib/format';
 import { Async } from '../../../ui/Async';
@@ -48,7 +48,7 @@ export function WhyPanel({
   onClose,
 }: ServiceProps & { instance: Instance; onClose: () => void }): JSX.Element {
   const { ip, port, clusterName, healthy, metadata } = instance;
-  const state = instanceHealth(instance);
+  const state = instance.health;
   const name = address(ip, port);
   const target = { ...id, ip, port, clusterName };
   const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
