@@ -8,7 +8,7 @@ from .commands import ROOT, TARGET, run
 from .programs import Totals
 
 # The rolling-upgrade drill starts from this commit.
-LAST_RELEASE = "3e425ce8"
+LAST_RELEASE = "b7e20847"
 BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
 # Cargo's output for the node, the bundled plugins and their build scripts.
 PROFILE_DIRECTORIES = ("debug", "plugins/wasm32-wasip2/plugin", "plugins/plugin")

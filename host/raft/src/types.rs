@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Primary", "SharePlugin"];
+const NEWEST_COMMANDS: &[&str] = &[];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -218,28 +218,14 @@ mod tests {
     #[test]
     fn commands_of_the_previous_release_need_no_upgraded_cluster() {
         let delete_user = Box::new(AccessCommand::DeleteUser { name: "amy".into() });
-        let op = Box::new(muster_core::rollout::VersionOp::Remove);
-        let kind = muster_core::plugin::PluginKind::HealthCheck;
-        let remove_plugin = Command::PluginVersions { kind, name: "ping".into(), op };
-        for command in [register(1.0), Command::AccessKeepingRoles(delete_user), remove_plugin] {
+        let service = ServiceKey::new("", "", "orders-db");
+        let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
+        let choose_primary = Command::Primary { service, op, at: Millis(1) };
+        for command in [register(1.0), Command::AccessKeepingRoles(delete_user), choose_primary] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
-        }
-    }
-
-    #[test]
-    fn the_newest_commands_need_an_upgraded_cluster() {
-        let service = muster_core::ServiceKey::new("", "", "orders-db");
-        let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
-        let command = Command::Primary { service, op, at: muster_core::Millis(1) };
-        let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
-        let version = muster_core::rollout::VersionId { component: "a".into(), manifest: "b".into() };
-        let kind = muster_core::plugin::PluginKind::HealthCheck;
-        let share = Command::SharePlugin { kind, name: "ping".into(), version: Box::new(version) };
-        for command in [command, Command::Audited(Box::new(audited)), share] {
-            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }
 

@@ -253,19 +253,6 @@ fn last_release() -> PathBuf {
     std::env::var_os("MUSTER_RELEASE_BIN").expect("MUSTER_RELEASE_BIN names the release").into()
 }
 
-#[test]
-#[ignore = "needs the last release, which `tests/run upgrade` builds"]
-fn a_plugin_of_the_last_release_that_two_members_have_reaches_the_third() {
-    let mut site = Site::start(Copying { members: &[0, 1], ..AT_ONCE }, false, Some(last_release()));
-    Plugin::new('a', [site.cluster.node(2)])
-        .wait(|status| status["obstacle"].to_string().contains("the active version"));
-    for member in 0..3 {
-        site.cluster.upgrade(member);
-        site.wait_whole();
-    }
-    site.wait_replaced(&Value::Null);
-}
-
 /// Returns a site of the last release. Only the member that probes the sick server has the wrong version,
 /// which it has paused.
 fn released_site_with_a_pause() -> (Site, usize) {
