@@ -1,18 +1,26 @@
-//! A node that an earlier release has stopped keeps its plugins' versions and its primaries. See `tests/nodes`.
+//! A node that an earlier release has stopped keeps its plugins' versions, primaries, drains and sites.
+//! See `tests/nodes`.
 
 use crate::common::{listed_hosts, plugin_ok, wait_listed};
 use muster_tests::cli::muster_at;
 use muster_tests::node::copy_dir;
+use muster_tests::ports::free_port;
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
+use serde_json::{Value, json};
+use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The service of the node `failover`.
+/// The node of 0.9.0.
+const SHOP: &str = "b7e20847/shop";
+/// When it recorded its second primary, in seconds since the Unix epoch.
+const PROMOTED_AT: u64 = 1_799_170_281;
+/// The service with a single primary.
 const DATABASE: &str = "orders-db";
 
 fn fixture_dir(name: &str) -> PathBuf {
@@ -27,7 +35,7 @@ fn quick_checks() -> Config {
 }
 
 /// Starts the current binary on a copy of a node, twice. `plugins` are names with their active versions.
-fn assert_plugins_keep_their_versions(fixture: &str, plugins: [(&str, &str); 2]) {
+fn assert_plugins_keep_their_versions(fixture: &str, plugins: &[(&str, &str)]) {
     let fixture = fixture_dir(fixture);
     let directory = TempDir::new().expect("a temporary directory");
     if fixture.join("plugins").exists() {
@@ -45,7 +53,7 @@ fn assert_plugins_keep_their_versions(fixture: &str, plugins: [(&str, &str); 2])
     assert_active(&node, plugins);
 }
 
-fn assert_active(node: &Node, plugins: [(&str, &str); 2]) {
+fn assert_active(node: &Node, plugins: &[(&str, &str)]) {
     for (name, version) in plugins {
         let target = TcpTarget::open();
         let instance = format!("serviceName={}&ip=127.0.0.1&port={}", name.to_lowercase(), target.port);
@@ -66,59 +74,117 @@ fn assert_active(node: &Node, plugins: [(&str, &str); 2]) {
 
 #[test]
 fn dropped_in_plugins_of_release_0_7_0_keep_their_versions_and_their_rollback() {
-    assert_plugins_keep_their_versions("d3d17eee/unsigned", [("NEW", "0.0.1"), ("BAD", "0.0.1")]);
+    assert_plugins_keep_their_versions("d3d17eee/unsigned", &[("NEW", "0.0.1"), ("BAD", "0.0.1")]);
 }
 
 #[test]
 fn installed_plugins_of_release_0_7_0_keep_their_versions_and_their_rollback() {
-    assert_plugins_keep_their_versions("d3d17eee/signed", [("OWN", "0.0.2"), ("BAD", "0.0.1")]);
+    assert_plugins_keep_their_versions("d3d17eee/signed", &[("OWN", "0.0.2"), ("BAD", "0.0.1")]);
 }
 
 #[test]
 fn dropped_in_plugins_of_release_0_8_0_keep_their_versions_and_their_rollback() {
-    assert_plugins_keep_their_versions("3e425ce8/unsigned", [("NEW", "0.0.1"), ("BAD", "0.0.1")]);
+    assert_plugins_keep_their_versions("3e425ce8/unsigned", &[("NEW", "0.0.1"), ("BAD", "0.0.1")]);
 }
 
-/// Starts a server of [`DATABASE`] at the address that the node has stored.
-fn database_server(host: u8, role: &str) -> HttpTarget {
-    let server = HttpTarget::listen(SocketAddr::from(([127, 0, 80, host], 7080)), 200);
-    server.set_body(role);
-    server
+#[test]
+fn single_file_plugin_of_release_0_9_0_keeps_its_version() {
+    assert_plugins_keep_their_versions(SHOP, &[("ONE", "0.1.0")]);
 }
 
-/// Asserts that writers get only the promoted server, until each of `servers` has been probed twice more.
-fn assert_writers_stay(node: &Node, servers: &[&HttpTarget]) {
-    let before: Vec<_> = servers.iter().map(|server| server.requests().len()).collect();
-    eventually(DEADLINE, || {
-        assert_eq!(listed_hosts(node, DATABASE), ["127.0.80.2:7080=true"]);
-        let mut probes = servers.iter().zip(&before).map(|(server, before)| server.requests().len() - before);
-        ensure(probes.all(|count| count >= 2), || node.log())
-    });
+/// The servers of [`DATABASE`], at the addresses in `127.0.N.0/24` that a node has stored.
+struct Servers(u8);
+
+impl Servers {
+    fn start(&self, host: u8, role: &str) -> HttpTarget {
+        let server = HttpTarget::listen(SocketAddr::from(([127, 0, self.0, host], 7080)), 200);
+        server.set_body(role);
+        server
+    }
+
+    fn healthy(&self, host: u8) -> String {
+        format!("127.0.{}.{host}:7080=true", self.0)
+    }
+
+    /// Asserts that writers get only the promoted server, until each of `servers` has been probed twice more.
+    fn assert_writers_stay(&self, node: &Node, servers: &[&HttpTarget]) {
+        let before: Vec<_> = servers.iter().map(|server| server.requests().len()).collect();
+        eventually(DEADLINE, || {
+            assert_eq!(listed_hosts(node, DATABASE), [self.healthy(2)]);
+            let mut probes =
+                servers.iter().zip(&before).map(|(server, before)| server.requests().len() - before);
+            ensure(probes.all(|count| count >= 2), || node.log())
+        });
+    }
+}
+
+/// Starts a copy of a node, with frequent probes.
+fn start_copy(fixture: &str, config: Config) -> Node {
+    let data = fixture_dir(fixture).join("data");
+    let config = config.text("health", "min-interval", "300ms").text("health", "max-interval", "500ms");
+    Node::with_data(config, |copy| copy_dir(&data, copy))
+}
+
+/// `inspect` sees the node before the former primary returns.
+fn assert_writers_stay_with_the_promoted_server(fixture: &str, servers: &Servers, inspect: impl Fn(&Node)) {
+    let promoted = servers.start(2, "primary");
+    let standby = servers.start(3, "replica");
+    let mut node = start_copy(fixture, quick_checks());
+    servers.assert_writers_stay(&node, &[&promoted, &standby]);
+    let (_, listed) = muster_at(&node, &["instance", "list", DATABASE]);
+    let is_standby = |line: &str| line.contains(".3:7080 ") && line.contains(" standby ");
+    assert!(listed.lines().any(is_standby), "{listed}");
+    inspect(&node);
+
+    let former = servers.start(1, "primary");
+    servers.assert_writers_stay(&node, &[&former, &promoted, &standby]);
+    node.stop();
+    node.start_again();
+    servers.assert_writers_stay(&node, &[&former, &promoted, &standby]);
+
+    // The next failover works too.
+    former.set_body("replica");
+    servers.assert_writers_stay(&node, &[&former]);
+    drop(promoted);
+    standby.set_body("primary");
+    wait_listed(&node, DATABASE, DEADLINE, &[&servers.healthy(3)]);
 }
 
 #[test]
 fn writers_stay_with_the_primary_that_release_0_8_0_has_promoted() {
-    let promoted = database_server(2, "primary");
-    let standby = database_server(3, "replica");
-    let data = fixture_dir("3e425ce8/failover/data");
-    let config =
-        quick_checks().text("health", "min-interval", "300ms").text("health", "max-interval", "500ms");
-    let mut node = Node::with_data(config, |copy| copy_dir(&data, copy));
-    assert_writers_stay(&node, &[&promoted, &standby]);
-    let (_, listed) = muster_at(&node, &["instance", "list", DATABASE]);
-    let is_standby = |line: &str| line.starts_with("127.0.80.3:") && line.contains(" standby ");
-    assert!(listed.lines().any(is_standby), "{listed}");
+    assert_writers_stay_with_the_promoted_server("3e425ce8/failover", &Servers(80), |_| ());
+}
 
-    let former = database_server(1, "primary");
-    assert_writers_stay(&node, &[&former, &promoted, &standby]);
-    node.stop();
-    node.start_again();
-    assert_writers_stay(&node, &[&former, &promoted, &standby]);
+#[test]
+fn writers_and_readers_keep_the_servers_that_release_0_9_0_has_recorded() {
+    assert_writers_stay_with_the_promoted_server(SHOP, &Servers(81), |node| {
+        let (_, record) = muster_at(node, &["service", "primary", DATABASE, "-o", "json"]);
+        let record: Value = serde_json::from_str(&record).expect("JSON");
+        assert_eq!(record["recorded"]["address"], "127.0.81.2:7080");
+        assert!(record["since"].as_u64().is_some_and(|since| since / 1000 == PROMOTED_AT), "{record}");
 
-    // The next failover works too.
-    former.set_body("replica");
-    assert_writers_stay(&node, &[&former]);
-    drop(promoted);
-    standby.set_body("primary");
-    wait_listed(&node, DATABASE, DEADLINE, &["127.0.80.3:7080=true"]);
+        let readers = node.get("/nacos/v1/ns/instance/list?serviceName=orders-read").value();
+        let hosts = readers["hosts"].as_array().expect("hosts");
+        let roles: Vec<_> =
+            hosts.iter().map(|one| json!([one["ip"], one["metadata"]["muster.fact.role"]])).collect();
+        assert_eq!(roles, [json!(["127.0.81.2", "primary"]), json!(["127.0.81.3", "replica"])]);
+    });
+}
+
+#[test]
+fn drain_and_site_of_release_0_9_0_stay_in_effect() {
+    let site = format!(
+        "[[site]]\nname = 'east'\nurls = ['http://127.0.0.1:{}/nacos']\nnamespace = 'public'\nservice = 'pay*'\n",
+        free_port()
+    );
+    let node = Node::with_data(Config::new().append(&site), |data| {
+        copy_dir(&fixture_dir(SHOP).join("data"), data);
+        // The file's time is that of the site's last response, and its instances expire an hour after that.
+        let saved = File::open(data.join("sites/east.json")).expect("the saved instances");
+        #[allow(clippy::disallowed_methods, reason = "the node reads the real date")]
+        let now = SystemTime::now();
+        saved.set_modified(now).expect("a new time");
+    });
+    assert_eq!(listed_hosts(&node, "orders"), ["127.0.81.4:8080=true"]);
+    assert_eq!(listed_hosts(&node, "payments"), ["127.0.81.9:8080=true"]);
 }

@@ -87,6 +87,7 @@ async fn files_of_every_release_keep_their_rows() {
         "b27c630f",
         "d3d17eee",
         "3e425ce8",
+        "b7e20847",
     ] {
         assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }
