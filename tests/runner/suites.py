@@ -243,7 +243,7 @@ OTHERS = [
         "the node and its bundled plugins against real third-party servers",
         cores=OWN_CORES,
         tools=(
-            *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
+            *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap", "faketime"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "java-2", "kubernetes", "prometheus"),
         ),
         tests=("servers::*", "primary::*", "mariadb::*", "muster-mysql-check/mariadb::*"),

@@ -15,9 +15,12 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Only `cn=muster` may search. Like Active Directory, the server accepts an empty password as an anonymous bind.
+/// It does not show an entry whose description is `hidden`.
 const SETTINGS: &str = r#"
 include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
+attributetype ( 1.2.840.113556.1.4.8 NAME 'userAccountControl' SYNTAX 1.3.6.1.4.1.1466.115.121.1.27 )
+attributetype ( 2.16.840.1.113730.3.1.610 NAME 'nsAccountLock' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload ppolicy
@@ -30,7 +33,10 @@ directory .
 dbnosync
 overlay ppolicy
 ppolicy_default "cn=policy,dc=example"
+rootdn "cn=admin,dc=example"
+rootpw admin
 access to attrs=userPassword by anonymous auth
+access to filter=(description=hidden) by dn.exact="cn=muster,dc=example" search
 access to * by dn.exact="cn=muster,dc=example" read
 "#;
 
@@ -128,6 +134,29 @@ impl Slapd {
             .text("access.ldap", "user-filter", "(uid={name})")
             .text("access.ldap", "group-filter", "(member={dn})")
             .text("access.ldap", "timeout", "20s")
+    }
+
+    /// Applies changes in LDIF, as the directory's administrator.
+    ///
+    /// # Panics
+    /// If the server refuses one.
+    #[track_caller]
+    pub fn modify(&self, ldif: &str) {
+        self.files.write("changes.ldif", ldif);
+        let mut command = Command::new("ldapmodify");
+        command.args([
+            "-x",
+            "-H",
+            &self.url,
+            "-D",
+            "cn=admin,dc=example",
+            "-w",
+            "admin",
+            "-e",
+            "relax",
+            "-M",
+        ]);
+        run(command.args(["-f", &self.files.path("changes.ldif")]), TIMEOUT);
     }
 
     /// Suspends the server, so that it accepts connections and never answers.

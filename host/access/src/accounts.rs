@@ -8,11 +8,11 @@ use muster_core::Millis;
 use muster_core::access::REVOCATION_PREFIX;
 use muster_core::access::{
     ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, KnownLogin, Login,
-    Permission, PermissionSet, RedactedString, Role, User, account_by_id, is_group,
+    Membership, OpenLogins, Permission, PermissionSet, RedactedString, Role, User, account_by_id, is_group,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use ring::hmac;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,6 +38,16 @@ pub(crate) fn login_name(login: &KnownLogin) -> String {
 
 fn parse_login(name: &str) -> Option<KnownLogin> {
     serde_json::from_str(name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix("login:")?).ok()
+}
+
+/// Returns the name under which the groups of a person in the directory are stored.
+pub(crate) fn membership_name(membership: &Membership) -> String {
+    // Serializing strings and numbers cannot fail.
+    format!("{REVOCATION_PREFIX}groups:{}", serde_json::to_string(membership).unwrap_or_default())
+}
+
+fn parse_membership(name: &str) -> Option<Membership> {
+    serde_json::from_str(name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix("groups:")?).ok()
 }
 
 /// A user and its effective permissions.
@@ -92,6 +102,8 @@ pub struct AccountIndex {
     logouts: RwLock<BTreeSet<(String, Millis)>>,
     /// The logins that [`login_name`] names.
     pub(crate) logins: RwLock<BTreeSet<KnownLogin>>,
+    /// Has the rows that [`membership_name`] names.
+    pub(crate) open_logins: Mutex<OpenLogins>,
     token_key: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     has_administrator: AtomicBool,
@@ -134,7 +146,7 @@ impl RowObserver for AccountIndex {
             self.updated.notify_one();
         }
         // Incremented last, so that concurrent lookups are invalidated.
-        self.change_count.fetch_add(1, Ordering::Release);
+        self.invalidate_caches();
     }
 }
 
@@ -142,6 +154,11 @@ impl AccountIndex {
     /// Returns the number of changes to users, roles and keys so far.
     pub(crate) fn change_count(&self) -> u64 {
         self.change_count.load(Ordering::Acquire)
+    }
+
+    /// Counts a change, so that every token and login is looked up again.
+    pub(crate) fn invalidate_caches(&self) {
+        self.change_count.fetch_add(1, Ordering::Release);
     }
 
     fn set_token_secret(&self, text: &str) {
@@ -183,8 +200,14 @@ impl AccountIndex {
         }
     }
 
-    /// Adds a revocation or a known login that `expires`, or removes it.
+    /// Adds a revocation, a known login or a membership that `expires`, or removes it.
     pub(crate) fn put_revocation(&self, name: &str, expires: Option<Millis>) {
+        if let Some(row) = parse_membership(name) {
+            return match expires {
+                Some(_) => self.open_logins.lock().insert_row(row),
+                None => self.open_logins.lock().remove_row(&row),
+            };
+        }
         if let Some(login) = parse_login(name) {
             match expires {
                 Some(_) => self.logins.write().insert(login),
@@ -205,7 +228,7 @@ impl AccountIndex {
                 logouts.remove(&logout)
             };
         }
-        self.change_count.fetch_add(1, Ordering::Release);
+        self.invalidate_caches();
     }
 
     pub(crate) fn is_revoked(&self, name: &str) -> bool {

@@ -117,8 +117,8 @@ impl AccessControl {
 
     /// Returns the principal of a request that carries the user's password.
     fn password_principal(&self, subject: &Subject) -> Principal {
-        // Muster does not learn of changes at a provider, so these subscriptions last only as long
-        // as a token.
+        // Muster does not learn when a password changes at a provider, so these subscriptions last only as
+        // long as a token.
         let expires = match subject {
             Subject::Local(_) => None,
             Subject::External(..) => {

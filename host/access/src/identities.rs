@@ -1,14 +1,15 @@
 //! Turns the people that a provider vouches for into accounts.
 //!
 //! A token names the groups that had a role, and their current roles are looked up when it
-//! is used. So a change in Muster applies at once, and a change at the provider at the next login.
+//! is used. So a change in Muster applies at once, and a change at an OIDC provider at the next login.
+//! The groups of an LDAP login are replaced by later ones; see `directory_checks`.
 
 use crate::AccessControl;
 use crate::passwords::is_locked;
 use crate::providers::{Person, normalize_dn};
 use crate::subject::{LoginError, Subject, describe_ambiguous};
 use muster_core::Millis;
-use muster_core::access::{Account, Identity, Provider, is_group};
+use muster_core::access::{Account, Identity, Principal, Provider, is_group};
 use muster_protocols::access::AccessDenied;
 use quick_cache::sync::Cache;
 use std::collections::BTreeSet;
@@ -31,7 +32,7 @@ impl IdentityCache {
     }
 }
 
-fn ldap_group(row: &str) -> Option<&str> {
+pub(crate) fn ldap_group(row: &str) -> Option<&str> {
     Provider::of_group(row).filter(|(provider, _)| *provider == Provider::Ldap).map(|(_, name)| name)
 }
 
@@ -67,24 +68,53 @@ impl AccessControl {
         names.into_iter().filter(|name| normalize_dn(name).is_none()).map(Into::into).collect()
     }
 
+    /// Returns the rows whose roles a person has, in order.
+    /// Those that are `held` count even without a role, so that assigning one again applies at once.
+    pub(crate) fn rows_of(&self, person: &Person, held: &[String]) -> Vec<String> {
+        let Person { provider, account, groups, short_names, .. } = person;
+        let mut rows: Vec<_> =
+            groups.iter().chain(short_names).filter_map(|group| provider.group(group)).collect();
+        if let Some((Provider::Ldap, name)) = Provider::of_account(account) {
+            let dns: BTreeSet<_> = groups.iter().filter_map(|dn| normalize_dn(dn)).collect();
+            let is_group_of_person =
+                |row: &str| ldap_group(row).and_then(normalize_dn).is_some_and(|dn| dns.contains(&dn));
+            // Nacos creates a user for each spelling that was typed.
+            let is_imported =
+                |row: &str| row.strip_prefix(NACOS_LDAP_PREFIX).is_some_and(|old| old.to_lowercase() == name);
+            let is_own = |row: &str| is_group_of_person(row) || is_imported(row);
+            rows.extend(self.0.accounts.user_names(is_own));
+            rows.extend(held.iter().filter(|row| is_own(row)).cloned());
+        }
+        rows.retain(|row| held.contains(row) || !self.lent_roles(row).is_empty());
+        rows.sort();
+        rows.dedup();
+        rows
+    }
+
+    /// Returns the groups through which a provider's account has its roles.
+    pub(crate) fn groups_of(&self, principal: &Principal) -> Vec<String> {
+        principal.identity().map(|identity| self.present_groups(identity)).unwrap_or_default()
+    }
+
+    fn present_groups(&self, identity: &Identity) -> Vec<String> {
+        if !Provider::Ldap.has_account(&identity.account) {
+            return identity.groups.clone();
+        }
+        let until = self.last_expiry(self.0.clock.date());
+        let mut logins = self.0.accounts.open_logins.lock();
+        if logins.watch_used(identity, until) {
+            self.0.accounts.invalidate_caches();
+        }
+        logins.groups_of(identity).to_vec()
+    }
+
     /// Returns the account of a person for whom the provider was asked at the date `verified`.
     ///
     /// # Errors
     /// Fails if none of the person's groups has a role, or too many have.
     pub(crate) fn admit(&self, person: &Person, verified: Millis) -> Result<Subject, LoginError> {
-        let Person { provider, account, id, groups, short_names, .. } = person;
-        let mut rows: Vec<_> =
-            groups.iter().chain(short_names).filter_map(|group| provider.group(group)).collect();
-        if let Some((Provider::Ldap, name)) = Provider::of_account(account) {
-            let dns: BTreeSet<_> = groups.iter().filter_map(|dn| normalize_dn(dn)).collect();
-            let is_own =
-                |row: &str| ldap_group(row).and_then(normalize_dn).is_some_and(|dn| dns.contains(&dn));
-            // Nacos creates a user for each spelling that was typed.
-            let is_imported =
-                |row: &str| row.strip_prefix(NACOS_LDAP_PREFIX).is_some_and(|old| old.to_lowercase() == name);
-            rows.extend(self.0.accounts.user_names(|row| is_own(row) || is_imported(row)));
-        }
-        rows.retain(|row| !self.lent_roles(row).is_empty());
+        let Person { provider, account, id, groups, .. } = person;
+        let rows = self.rows_of(person, &[]);
         if rows.is_empty() {
             return Err(LoginError::NoRole {
                 provider: *provider,
@@ -93,8 +123,6 @@ impl AccessControl {
                 ambiguity: self.ambiguity(person),
             });
         }
-        rows.sort();
-        rows.dedup();
         let aliases = self.aliases(person);
         let mut identity =
             Identity { account: account.clone(), id: Some(id.clone()), aliases, groups: rows, verified };
@@ -130,13 +158,14 @@ impl AccessControl {
         {
             return None;
         }
-        let roles: BTreeSet<_> = identity.groups.iter().flat_map(|row| self.lent_roles(row)).collect();
+        let groups = self.present_groups(identity);
+        let roles: BTreeSet<_> = groups.iter().flat_map(|row| self.lent_roles(row)).collect();
         (!roles.is_empty()).then(|| Arc::new(self.0.accounts.account_with(&identity.account, roles)))
     }
 
     /// Returns the roles of a group, or of an imported user.
     /// One that has a password is a local user, and lends none.
-    fn lent_roles(&self, row: &str) -> BTreeSet<String> {
+    pub(crate) fn lent_roles(&self, row: &str) -> BTreeSet<String> {
         let entry =
             self.0.accounts.user_or_group(row).filter(|entry| is_group(row) || is_locked(&entry.user));
         entry.map(|entry| entry.user.roles.clone()).unwrap_or_default()

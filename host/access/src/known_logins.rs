@@ -27,12 +27,19 @@ const MAX_ALIASES: usize = 8;
 const RECORD_INTERVAL: Millis = Millis::from_secs(3_600);
 /// A token is issued at most this long after the provider was asked.
 const ISSUE_DELAY: Millis = Millis::from_secs(600);
+/// No token outlasts the answer of its provider by more. It may be older than the present `access.token-ttl`.
+pub(crate) const LONGEST_LOGIN: Millis = Millis(ISSUE_DELAY.0 + Millis::from_secs(MAX_TOKEN_TTL.as_secs()).0);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 impl AccessControl {
+    /// Returns when the last token expires that this member issues for a provider's answer of the date `at`.
+    pub(crate) fn last_expiry(&self, at: Millis) -> Millis {
+        at + ISSUE_DELAY + Millis::from_secs(self.0.options.token_ttl.as_secs())
+    }
+
     /// Records a login, unless a recent record covers it.
     pub(crate) fn record_login(&self, person: &Person, at: Millis, from: IpAddr) {
-        let needed = at + ISSUE_DELAY + Millis::from_secs(self.0.options.token_ttl.as_secs());
+        let needed = self.last_expiry(at);
         let first =
             KnownLogin { account: person.account.clone(), id: person.id.clone(), ..KnownLogin::default() };
         let mut known = self.0.accounts.logins.write();
@@ -159,9 +166,8 @@ impl AccessControl {
             ]
         });
         let names: BTreeSet<_> = names.flatten().chain([account.to_owned()]).collect();
-        // A token may be older than the present `access.token-ttl`.
         let date = self.0.clock.date();
-        let expires = date + ISSUE_DELAY + Millis::from_secs(MAX_TOKEN_TTL.as_secs());
+        let expires = date + LONGEST_LOGIN;
         names.iter().for_each(|name| self.0.accounts.put_revocation(&logout_name(name, date), Some(expires)));
         for name in &names {
             self.revoke(logout_name(name, date), expires).await?;

@@ -9,6 +9,7 @@ mod accounts;
 pub mod audit_object;
 mod authenticate;
 mod authenticator;
+mod directory_checks;
 mod directory_logins;
 mod failures;
 pub mod files;

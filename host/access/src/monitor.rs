@@ -161,7 +161,7 @@ impl AccessControl {
             incomplete: table.is_incomplete(),
             unchecked_connections: review.map(|review| review.unchecked),
             has_administrator: Some(self.0.accounts.has_administrator()),
-            providers: self.0.options.providers.status(),
+            providers: self.0.options.providers.status(self.failed_checks()),
         }
     }
 

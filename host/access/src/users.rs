@@ -186,6 +186,8 @@ impl AccessControl {
         let access = self.clone();
         tasks.spawn("known-logins", |stop| access.write_logins(stop));
         let access = self.clone();
+        tasks.spawn("open-logins", |stop| access.check_open_logins(stop));
+        let access = self.clone();
         let providers = self.0.options.providers.clone();
         tasks.spawn("identity-providers", |stop| providers.watch(move || access.short_group_names(), stop));
     }

@@ -8,6 +8,7 @@ mod failover;
 mod fixture;
 mod kubernetes;
 mod ldap;
+mod ldap_changes;
 mod nginx;
 mod own_trouble;
 mod pgbouncer;

@@ -61,7 +61,7 @@ fn me(call: &Call<'_>, _: GetCaller) -> Result<Caller, ApiError> {
     Ok(Caller {
         name: call.principal.name().map(Into::into),
         administrator: call.principal.is_administrator(),
-        groups: call.principal.groups().to_vec(),
+        groups: call.app.groups_of(&call.principal),
         roles: call.principal.roles().cloned().collect(),
     })
 }

@@ -65,7 +65,7 @@ fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
         expires_at: principal.login.as_ref().and_then(|login| login.expires).map(|at| at.0),
         permissions: permissions.iter().flatten().map(Into::into).collect(),
         cluster: call.app.0.options.cluster.clone(),
-        groups: principal.groups().to_vec(),
+        groups: call.app.groups_of(principal),
         roles: principal.roles().cloned().collect(),
         oidc_login_url: providers.oidc.as_ref().map(|oidc| oidc.url_of::<StartOidcLogin>()),
         ldap: providers.ldap.is_some(),

@@ -2,9 +2,12 @@
 //! (RFC 4511, 4513).
 
 use super::gate::ProviderGate;
-use super::ldap_syntax::{any_group, enclose, fill, format_guid, is_reset, primary_group};
+use super::ldap_syntax::{
+    LOCK_ATTRIBUTES, any_group, any_name, by_uuid, disables, enclose, fill, format_guid, is_reset,
+    primary_group,
+};
 use super::outcome::ProviderError::{self, Refused, Unavailable};
-use super::outcome::{Person, Steps, quote};
+use super::outcome::{Person, Steps, identifier, quote};
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use http::Uri;
@@ -32,6 +35,15 @@ const SIZE_LIMIT_EXCEEDED: u32 = 4;
 const PASSWORD_POLICY: &str = "1.3.6.1.4.1.42.2.27.8.5.1";
 /// Maximum number of group names in one filter.
 const MAX_FILTER_NAMES: usize = 100;
+const SEVERAL_ENTRIES: &str = "several entries match; narrow base or user-filter";
+
+/// What the directory says of a person who has logged in before.
+pub(crate) enum Presence {
+    Present(Box<Person>),
+    Disabled,
+    /// The entry was deleted, or `base` and `user-filter` no longer cover it.
+    Gone,
+}
 
 pub(crate) struct LdapClient {
     pub(crate) gate: ProviderGate,
@@ -56,7 +68,12 @@ impl LdapClient {
         short_names: &[String],
         steps: &mut Steps,
     ) -> Result<Vec<String>, ProviderError> {
-        self.gate.probe(async { Ok(self.converse(None, short_names, steps).await?.1) }).await
+        let requests = async |ldap: &mut Ldap, steps: &mut Steps| {
+            self.read_bases(ldap, steps).await?;
+            steps.begin("names");
+            self.find_ambiguous(ldap, short_names, &[]).await
+        };
+        self.gate.probe(self.converse(steps, requests)).await
     }
 
     /// Removes the `CORP\` that people type before a name of Active Directory, which has no backslash itself.
@@ -74,22 +91,48 @@ impl LdapClient {
         short_names: &[String],
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
-        self.converse(Some((name, password)), short_names, steps)
-            .await?
-            .0
-            .ok_or_else(|| Refused("no entry".into()))
+        let requests = async |ldap: &mut Ldap, steps: &mut Steps| {
+            self.find_person(ldap, name, password, short_names, steps).await
+        };
+        self.converse(steps, requests).await
     }
 
-    /// Returns the person `user`, or else the ambiguous ones of `short_names`.
-    async fn converse(
+    /// Searches for the person with the identifier `id`, who had these `names` at a login.
+    ///
+    /// # Errors
+    /// Fails unless the answer is clear, so that a fault of the directory ends no login.
+    pub(crate) async fn find_again(
         &self,
-        user: Option<(&str, Option<&str>)>,
+        id: &str,
+        names: &[&str],
         short_names: &[String],
+    ) -> Result<Presence, ProviderError> {
+        let LdapSettings { base, group_base, .. } = &self.settings;
+        let requests = async |ldap: &mut Ldap, _: &mut Steps| {
+            let Some(entry) = self.find_by_id(ldap, id, names).await? else {
+                return ensure_readable(ldap, base, "base").await.map(|()| Presence::Gone);
+            };
+            if is_disabled(&entry) {
+                return Ok(Presence::Disabled);
+            }
+            let person = self.with_groups(ldap, &entry, None, short_names).await?;
+            if person.groups.is_empty() {
+                ensure_readable(ldap, group_base, "group-base").await?;
+            }
+            Ok(Presence::Present(Box::new(person)))
+        };
+        self.converse(&mut Steps::default(), requests).await
+    }
+
+    /// Connects, binds as the searching account, and makes the `requests`.
+    async fn converse<T>(
+        &self,
         steps: &mut Steps,
-    ) -> Result<(Option<Person>, Vec<String>), ProviderError> {
+        requests: impl AsyncFnOnce(&mut Ldap, &mut Steps) -> Result<T, ProviderError>,
+    ) -> Result<T, ProviderError> {
         let conversation = async {
             let (index, connection, mut ldap) = self.connect(steps).await?;
-            let requests = async move {
+            let exchange = async move {
                 steps.begin("bind");
                 let bound = self.bind_searcher(ldap.with_timeout(self.time_per_server())).await;
                 // A server may accept connections but not work. The next login then starts with another.
@@ -101,23 +144,13 @@ impl LdapClient {
                 steps.pass(
                     self.settings.bind.as_ref().map_or("anonymously".into(), |(dn, _)| format!("as {dn}")),
                 );
-                let found = match user {
-                    Some((name, password)) => (
-                        Some(self.find_person(&mut ldap, name, password, short_names, steps).await?),
-                        Vec::new(),
-                    ),
-                    None => {
-                        self.read_bases(&mut ldap, steps).await?;
-                        steps.begin("names");
-                        (None, self.find_ambiguous(&mut ldap, short_names, &[]).await?)
-                    }
-                };
+                let found = requests(&mut ldap, steps).await?;
                 // The result is known, whether or not the server takes the farewell.
                 let _ = ldap.unbind().await;
                 Ok(found)
             };
             // The connection ends when `ldap` is dropped. If it fails first, so does the request.
-            tokio::join!(requests, connection.drive()).0
+            tokio::join!(exchange, connection.drive()).0
         };
         // ldap3 panics on some malformed responses.
         let malformed = |_| Err(Unavailable("the server's response is malformed".into()));
@@ -163,8 +196,7 @@ impl LdapClient {
     async fn read_bases(&self, ldap: &mut Ldap, steps: &mut Steps) -> Result<(), ProviderError> {
         for (setting, base) in [("base", &self.settings.base), ("group-base", &self.settings.group_base)] {
             steps.begin(setting);
-            let read = ldap.search(base, Scope::Base, "(objectClass=*)", ["1.1"]).await;
-            read.and_then(|read| read.success()).map_err(failed("reading the entry", setting))?;
+            read_base(ldap, base, setting).await?;
             steps.pass(base);
         }
         Ok(())
@@ -219,6 +251,42 @@ impl LdapClient {
             .map_err(failed("the bind", "bind-dn and bind-password"))
     }
 
+    /// Returns the entries of people that match, or `None` if there are more than `max`.
+    async fn find_entries(
+        &self,
+        ldap: &mut Ldap,
+        filter: &str,
+        max: usize,
+    ) -> Result<Option<Vec<SearchEntry>>, ProviderError> {
+        let name = self.settings.name_attribute.as_str();
+        let mut attributes = vec![name, "entryUUID", "objectGUID", "objectSid", "primaryGroupID"];
+        attributes.extend(LOCK_ATTRIBUTES);
+        let found = search(ldap, &self.settings.base, filter, &attributes, max).await;
+        found.map_err(failed("the search for the user", "base"))
+    }
+
+    async fn find_by_id(
+        &self,
+        ldap: &mut Ldap,
+        id: &str,
+        names: &[&str],
+    ) -> Result<Option<SearchEntry>, ProviderError> {
+        let user_filter = &self.settings.user_filter;
+        // Not every identifier is a UUID, and not every server lets the searching account filter by one.
+        let filters = by_uuid(user_filter, id, names).into_iter().chain([any_name(user_filter, names)]);
+        for filter in filters {
+            let several = || Unavailable(SEVERAL_ENTRIES.into());
+            let mut found = self.find_entries(ldap, &filter, names.len()).await?.ok_or_else(several)?;
+            found.retain(|entry| identifier(Provider::Ldap, &id_of(entry)) == id);
+            match found.len() {
+                0 => {}
+                1 => return Ok(found.pop()),
+                _ => return Err(several()),
+            }
+        }
+        Ok(None)
+    }
+
     async fn find_person(
         &self,
         ldap: &mut Ldap,
@@ -227,27 +295,20 @@ impl LdapClient {
         short_names: &[String],
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
-        let LdapSettings { base, user_filter, name_attribute, group_filter, .. } = &self.settings;
         steps.begin("search");
-        let attributes = [name_attribute.as_str(), "entryUUID", "objectGUID", "objectSid", "primaryGroupID"];
-        let found = search(ldap, base, &fill(user_filter, typed, ""), &attributes, 1)
-            .await
-            .map_err(failed("the search for the user", "base"))?;
+        let found = self.find_entries(ldap, &fill(&self.settings.user_filter, typed, ""), 1).await?;
         let entry = match found.as_deref() {
             // A bind without a DN is anonymous.
             Some([entry]) if !entry.dn.is_empty() => entry,
             Some(_) => return Err(Refused("no entry matches; check the name, base and user-filter".into())),
-            None => return Err(Refused("several entries match; narrow base or user-filter".into())),
+            None => return Err(Refused(SEVERAL_ENTRIES.into())),
         };
-        // The same of several values each time, whichever was typed.
-        let name = values(entry, name_attribute).min().filter(|name| Provider::Ldap.account(name).is_some());
-        let no_name =
-            || Unavailable(format!("the user's entry has no usable {name_attribute}; check name-attribute"));
-        let name = name.ok_or_else(no_name)?;
-        let uuid =
-            values(entry, "entryUUID").next().cloned().or_else(|| format_guid(bytes(entry, "objectGUID")?));
-        let id = uuid.unwrap_or_else(|| entry.dn.clone());
-        steps.pass(format!("{}, with the identifier {}", quote(&entry.dn), quote(&id)));
+        self.name_of(entry)?;
+        // Not every server refuses the bind of such an account.
+        if is_disabled(entry) {
+            return Err(Refused(format!("{} is disabled", quote(&entry.dn))));
+        }
+        steps.pass(format!("{}, with the identifier {}", quote(&entry.dn), quote(&id_of(entry))));
         if let Some(password) = password {
             steps.begin("password");
             bind_user(ldap, &entry.dn, password).await?;
@@ -257,6 +318,30 @@ impl LdapClient {
         if password.is_some() {
             self.bind_searcher(ldap).await?;
         }
+        self.with_groups(ldap, entry, Some(typed), short_names).await
+    }
+
+    /// Returns the same of several values each time, whichever was typed.
+    fn name_of<'e>(&'e self, entry: &'e SearchEntry) -> Result<&'e String, ProviderError> {
+        let name = values(entry, &self.settings.name_attribute).min();
+        name.filter(|name| Provider::Ldap.account(name).is_some()).ok_or_else(|| self.no_name())
+    }
+
+    fn no_name(&self) -> ProviderError {
+        let attribute = &self.settings.name_attribute;
+        Unavailable(format!("the user's entry has no usable {attribute}; check name-attribute"))
+    }
+
+    /// Searches for the groups of `entry`, and returns its person.
+    async fn with_groups(
+        &self,
+        ldap: &mut Ldap,
+        entry: &SearchEntry,
+        typed: Option<&str>,
+        short_names: &[String],
+    ) -> Result<Person, ProviderError> {
+        let LdapSettings { name_attribute, group_filter, .. } = &self.settings;
+        let name = self.name_of(entry)?;
         let mut filter = enclose(&fill(group_filter, name, &entry.dn));
         let rid = values(entry, "primaryGroupID").next().and_then(|rid| rid.parse().ok());
         if let Some(primary) = rid.and_then(|rid| primary_group(bytes(entry, "objectSid")?, rid)) {
@@ -269,12 +354,36 @@ impl LdapClient {
         short_names.retain(|name| !ambiguous.contains(name));
         let name = name.to_lowercase();
         let names = values(entry, name_attribute).map(String::as_str);
-        let mut aliases: Vec<_> = std::iter::once(typed).chain(names).map(str::to_lowercase).collect();
+        let mut aliases: Vec<_> = typed.into_iter().chain(names).map(str::to_lowercase).collect();
         aliases.retain(|alias| *alias != name && Provider::Ldap.account(alias).is_some());
         let dns = groups.into_iter().map(|group| group.dn).collect();
-        let person = Person::new(Provider::Ldap, &name, &id, dns).ok_or_else(no_name)?;
+        let person = Person::new(Provider::Ldap, &name, &id_of(entry), dns).ok_or_else(|| self.no_name())?;
         Ok(Person { aliases, short_names, ambiguous, ..person })
     }
+}
+
+fn id_of(entry: &SearchEntry) -> String {
+    let uuid = values(entry, "entryUUID").next().cloned();
+    uuid.or_else(|| format_guid(bytes(entry, "objectGUID")?)).unwrap_or_else(|| entry.dn.clone())
+}
+
+fn is_disabled(entry: &SearchEntry) -> bool {
+    LOCK_ATTRIBUTES.iter().any(|name| values(entry, name).any(|value| disables(name, value)))
+}
+
+/// Fails unless the server returns the entry `base`. Otherwise it may also hide what is below.
+async fn ensure_readable(ldap: &mut Ldap, base: &str, setting: &'static str) -> Result<(), ProviderError> {
+    if read_base(ldap, base, setting).await? {
+        return Ok(());
+    }
+    Err(Unavailable(format!("{} is not readable; check {setting}, and the rights of bind-dn", quote(&base))))
+}
+
+/// Returns whether the server shows the entry `base`.
+async fn read_base(ldap: &mut Ldap, base: &str, setting: &'static str) -> Result<bool, ProviderError> {
+    let read = ldap.search(base, Scope::Base, "(objectClass=*)", ["1.1"]).await;
+    let (entries, _) = read.and_then(|read| read.success()).map_err(failed("reading the entry", setting))?;
+    Ok(!entries.is_empty())
 }
 
 fn has_name(group: &SearchEntry, name: &str) -> bool {

@@ -9,6 +9,25 @@ pub(super) fn fill(filter: &str, name: &str, dn: &str) -> String {
     parts.collect::<Vec<_>>().join(&ldap_escape(name))
 }
 
+/// Returns the filter for the people whom `user_filter` finds under one of `names`.
+pub(super) fn any_name(user_filter: &str, names: &[&str]) -> String {
+    let filters: String = names.iter().map(|name| enclose(&fill(user_filter, name, ""))).collect();
+    format!("(|{filters})")
+}
+
+/// Returns the filter for the person with the UUID `id`, if `user_filter` finds them under any name.
+/// Their former `names` serve where it allows no wildcard. Returns `None` for another kind of identifier.
+pub(super) fn by_uuid(user_filter: &str, id: &str, names: &[&str]) -> Option<String> {
+    let guid = escape_bytes(&swap_guid(hex::decode(id.replace('-', "")).ok()?.try_into().ok()?));
+    let anyone = enclose(&user_filter.replace("{name}", "*"));
+    let anyone = if ldap3::parse_filter(&anyone).is_ok() { anyone.as_str() } else { "" };
+    Some(format!("(&(|(entryUUID={id})(objectGUID={guid}))(|{anyone}{}))", any_name(user_filter, names)))
+}
+
+fn escape_bytes(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("\\{byte:02x}")).collect()
+}
+
 /// Adds the outer parentheses, which a setting may omit.
 pub(super) fn enclose(filter: &str) -> String {
     if filter.starts_with('(') { filter.into() } else { format!("({filter})") }
@@ -32,8 +51,7 @@ pub(super) fn any_group(group_filter: &str) -> String {
 /// Active Directory lists no members of a primary group.
 pub(super) fn primary_group(sid: &[u8], rid: u32) -> Option<String> {
     let (domain, _) = sid.split_last_chunk::<4>()?;
-    let bytes: Vec<_> = domain.iter().chain(&rid.to_le_bytes()).map(|byte| format!("\\{byte:02x}")).collect();
-    Some(format!("(objectSid={})", bytes.concat()))
+    Some(format!("(objectSid={}{})", escape_bytes(domain), escape_bytes(&rid.to_le_bytes())))
 }
 
 /// Returns a form of a group's DN in which case and the spaces around its parts do not count, or `None` for
@@ -46,11 +64,32 @@ pub fn normalize_dn(name: &str) -> Option<String> {
     (parts.len() > 1).then(|| parts.join(","))
 }
 
+/// Converts between the byte orders of an `objectGUID` and of its text.
+const fn swap_guid([a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p]: [u8; 16]) -> [u8; 16] {
+    [d, c, b, a, f, e, h, g, i, j, k, l, m, n, o, p]
+}
+
 /// Formats an `objectGUID` as Active Directory's tools do.
 pub(super) fn format_guid(bytes: &[u8]) -> Option<String> {
-    let &[a, b, c, d, e, f, g, h, i, j, ref rest @ ..] = <&[u8; 16]>::try_from(bytes).ok()?;
-    let parts: [&[u8]; 5] = [&[d, c, b, a], &[f, e], &[h, g], &[i, j], rest];
-    Some(parts.map(hex::encode).join("-"))
+    let bytes = swap_guid(bytes.try_into().ok()?);
+    Some([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-"))
+}
+
+/// The attributes that can disable an account, for [`disables`].
+pub(super) const LOCK_ATTRIBUTES: [&str; 3] = ["userAccountControl", "pwdAccountLockedTime", "nsAccountLock"];
+
+/// Returns whether a value says that an administrator has disabled the account. A lockout after wrong
+/// passwords does not, because anyone can cause one.
+pub(super) fn disables(attribute: &str, value: &str) -> bool {
+    /// Source: Active Directory's `ADS_UF_ACCOUNTDISABLE`.
+    const ACCOUNT_DISABLE: i64 = 2;
+    match attribute {
+        "userAccountControl" => value.parse::<i64>().is_ok_and(|flags| flags & ACCOUNT_DISABLE != 0),
+        // The year 0 marks a permanent lock (draft-behera-ldap-password-policy, 5.3.3).
+        "pwdAccountLockedTime" => value.starts_with("00000101"),
+        "nsAccountLock" => value.eq_ignore_ascii_case("true"),
+        _ => false,
+    }
 }
 
 /// Returns whether a password policy response has the error `changeAfterReset`
@@ -77,6 +116,24 @@ mod tests {
     fn the_filter_for_all_groups_keeps_the_other_conditions() {
         assert_eq!(any_group("(&(member:1.2:={dn})(ou=a))"), "(&(|(member=*)(objectClass=group))(ou=a))");
         assert_eq!(any_group("memberUid={name}"), "(|(memberUid=*)(objectClass=posixGroup))");
+    }
+
+    #[test]
+    fn a_person_is_searched_by_either_kind_of_uuid_within_the_user_filter() {
+        let id = "03020100-0504-0706-0809-0a0b0c0d0e0f";
+        let guid = r"\00\01\02\03\04\05\06\07\08\09\0a\0b\0c\0d\0e\0f";
+        let expected = |rest| Some(format!("(&(|(entryUUID={id})(objectGUID={guid})){rest})"));
+        assert_eq!(by_uuid("uid={name}", id, &["a*"]), expected(r"(|(uid=*)(|(uid=a\2a)))"));
+        assert_eq!(by_uuid("(uid:1.2:={name})", id, &["a"]), expected("(|(|(uid:1.2:=a)))"));
+        assert_eq!(by_uuid("uid={name}", "uid=a,dc=example", &["a"]), None);
+    }
+
+    #[test]
+    fn only_an_administrator_disables_an_account() {
+        let values = [["514", "528"], ["000001010000Z", "20270105120000Z"], ["TRUE", "false"]];
+        for (attribute, values) in LOCK_ATTRIBUTES.into_iter().zip(values) {
+            assert_eq!(values.map(|value| disables(attribute, value)), [true, false], "{attribute}");
+        }
     }
 
     #[test]

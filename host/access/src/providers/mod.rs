@@ -8,12 +8,12 @@ mod ldap_syntax;
 mod oidc;
 mod outcome;
 
+pub(crate) use ldap::{LdapClient, Presence};
 pub use ldap_syntax::normalize_dn;
 pub use oidc::s256;
 pub(crate) use oidc::{AuthorizationSecrets, OidcClient};
 pub(crate) use outcome::{Person, ProviderError, Steps, quote};
 
-use ldap::LdapClient;
 use muster_api::access::ProviderStatus;
 use muster_base::tasks::TaskResult;
 use muster_client::{Client, Tls};
@@ -106,9 +106,11 @@ impl Providers {
         }
     }
 
-    pub(crate) fn status(&self) -> Vec<ProviderStatus> {
-        let gates = self.ldap.iter().map(|ldap| &ldap.gate).chain(self.oidc.iter().map(|oidc| &oidc.gate));
-        gates.filter_map(gate::ProviderGate::status).collect()
+    /// `failed_checks` counts as an error of the directory, even if its probe passes.
+    pub(crate) fn status(&self, failed_checks: Option<String>) -> Vec<ProviderStatus> {
+        let ldap = self.ldap.as_ref().and_then(|ldap| ldap.gate.status());
+        let ldap = ldap.map(|status| ProviderStatus { error: status.error.or(failed_checks), ..status });
+        ldap.into_iter().chain(self.oidc.as_ref().and_then(|oidc| oidc.gate.status())).collect()
     }
 
     /// Probes the providers periodically. Their gates record the results.

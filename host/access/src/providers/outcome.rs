@@ -33,15 +33,15 @@ impl Person {
     pub(super) fn new(provider: Provider, name: &str, id: &str, mut groups: Vec<String>) -> Option<Self> {
         groups.retain(|group| provider.group(group).is_some());
         groups.sort();
-        // A logout takes an identifier in place of a name.
-        let id = if provider.account(id).is_some() {
-            id.into()
-        } else {
-            hex::encode(digest(&SHA256, id.as_bytes()))
-        };
+        let id = identifier(provider, id);
         let (aliases, short_names, ambiguous) = Default::default();
         Some(Self { provider, account: provider.account(name)?, id, aliases, groups, short_names, ambiguous })
     }
+}
+
+/// Returns a provider's identifier in a form that a logout takes in place of a name.
+pub(super) fn identifier(provider: Provider, id: &str) -> String {
+    if provider.account(id).is_some() { id.into() } else { hex::encode(digest(&SHA256, id.as_bytes())) }
 }
 
 /// Why a provider authenticated nobody. The texts contain no secret.

@@ -51,7 +51,7 @@ types! {
     pub struct ProviderStatus {
         #[schemars(extend("enum" = ["ldap", "oidc"]))]
         pub name: String,
-        /// Why the last probe failed. Null if it succeeded.
+        /// Why the last probe, or a check of open LDAP logins, failed. Null if they succeeded.
         pub error: Option<String>,
         /// The short names that have a role, but grant nothing because several groups have them.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]

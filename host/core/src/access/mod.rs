@@ -5,6 +5,7 @@ mod command;
 mod known_login;
 mod lockout;
 mod login;
+mod open_logins;
 mod permission;
 mod principal;
 mod provider;
@@ -18,6 +19,7 @@ pub use lockout::{
     ConnectionReview, LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission,
 };
 pub use login::{Credential, Login, LoginEnded};
+pub use open_logins::{Dismissal, DueCheck, Membership, OpenLogins, UnsavedResult};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
 pub use principal::{Account, AnonymousAccess, Grant, Principal};
 pub use provider::{Identity, MAX_GROUP_CHARS, Provider, account_by_id, is_group, is_same_person};

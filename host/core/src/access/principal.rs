@@ -133,7 +133,8 @@ impl Principal {
         self.account.as_ref().map(|account| &*account.name)
     }
 
-    fn identity(&self) -> Option<&Identity> {
+    /// Returns the person, if the login was at a provider.
+    pub fn identity(&self) -> Option<&Identity> {
         match &self.login.as_ref()?.credential {
             Credential::Provider(identity) => Some(identity),
             _ => None,
@@ -144,11 +145,6 @@ impl Principal {
     pub fn other_names(&self) -> Vec<String> {
         let Some(Identity { account, id, aliases, .. }) = self.identity() else { return Vec::new() };
         id.iter().chain(aliases).filter_map(|name| account_by_id(account, name)).collect()
-    }
-
-    /// Returns the groups through which a provider's account has its roles.
-    pub fn groups(&self) -> &[String] {
-        self.identity().map_or(&[], |identity| identity.groups.as_slice())
     }
 
     /// Returns the account's roles.

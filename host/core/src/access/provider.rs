@@ -47,6 +47,11 @@ impl Provider {
         Self::split(account, ":")
     }
 
+    /// Returns whether `account` is that of a person at this provider.
+    pub fn has_account(self, account: &str) -> bool {
+        Self::of_account(account).is_some_and(|(provider, _)| provider == self)
+    }
+
     /// Splits the result of [`Provider::group`].
     pub fn of_group(group: &str) -> Option<(Self, &str)> {
         Self::split(group, "-group:")

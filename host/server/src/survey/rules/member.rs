@@ -271,7 +271,7 @@ fn provider(
     member: &str,
     ProviderStatus { name, error, ambiguous_groups }: &ProviderStatus,
 ) -> Option<Problem> {
-    if !ambiguous_groups.is_empty() {
+    if error.is_none() && !ambiguous_groups.is_empty() {
         let detail = format!("names of several groups grant nothing: {}", ambiguous_groups.join(", "));
         let advice = "assign their roles to the group's DN, and take them from the short name";
         let problem =
@@ -281,7 +281,7 @@ fn provider(
     let title = if name == "ldap" { "LDAP directory" } else { "OIDC provider" };
     let detail = format!("the {title} is unavailable: {}", error.as_ref()?);
     let advice =
-        format!("new logins fail, while tokens, keys and local users work; run `muster access test {name}`");
+        format!("new logins may fail, and open ones keep their last groups; run `muster access test {name}`");
     Some(
         Problem::of_member(Code::ProviderUnavailable, member, format!("on {member}, {detail}"), advice)
             .with_detail(Some(&detail)),
