@@ -683,3 +683,20 @@ tests:
               runbook: operations/sites.html#choose-the-scope
               description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
       - {eval_time: 7m, alertname: MusterSiteEmpty, exp_alerts: []}
+
+  # The node is stopped from minute 4 to minute 6, and the service works again from minute 11.
+  - name: a restart of all members resolves no alert about a service
+    interval: 1m
+    input_series:
+      - series: muster_service_down{job="muster", instance="a", namespace="prod", group="G", service="orders"}
+        values: 1x3 stale _x3 1x2 stale
+      - series: muster_data_current{job="muster", instance="a"}
+        values: 1x3 stale _x2 1x9
+      - series: process_start_time_seconds{job="muster", instance="a"}
+        values: 0x3 stale _x2 410x9
+    promql_expr_test:
+      - expr: min_over_time((count(ALERTS{alertname="MusterServiceDown", alertstate="firing"}) or vector(0))[8m:1m])
+        eval_time: 10m
+        exp_samples: [{labels: "{}", value: 1}]
+    alert_rule_test:
+      - {eval_time: 11m, alertname: MusterServiceDown, exp_alerts: []}

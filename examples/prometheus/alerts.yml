@@ -173,9 +173,19 @@ groups:
           runbook: operations/monitoring.html#plugins-that-keep-failing
           description: Its receiver gets no messages about outages. Run `muster status` for the cause.
 
+      # Present while no member can tell the state of the services: none is current and a minute old. The alerts
+      # about services keep firing meanwhile, so that a restart of all members does not resolve them.
+      - record: job:muster_data_current:missing
+        expr: >-
+          count by (job) (last_over_time(muster_data_current[1h]))
+          unless on (job) (muster_data_current == 1 unless on (job, instance) time() - process_start_time_seconds < 60)
+
       # A member that is not current omits this metric and the next, so the others decide.
       - alert: MusterServiceDown
-        expr: max without (instance, pod) (muster_service_down) > 0
+        expr: >-
+          max without (instance, pod) (muster_service_down) > 0
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MusterServiceDown", alertstate="firing"})
+          and on (job) job:muster_data_current:missing
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -193,6 +203,8 @@ groups:
           sum without (namespace, exported_namespace, service) (max without (instance, pod) (
             muster_namespace_services_down{namespace!~"dev|test|(pr|preview)-[0-9]+"}
           )) >= 10
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MusterManyServicesDown", alertstate="firing"})
+          and on (job) job:muster_data_current:missing
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -201,7 +213,10 @@ groups:
 
       # A member that is not current omits this metric. The minute covers a switchover that promotes first.
       - alert: MusterPrimaryConflict
-        expr: max without (instance, pod, problem) (muster_service_primary_problem{problem="conflict"}) > 0
+        expr: >-
+          max without (instance, pod, problem) (muster_service_primary_problem{problem="conflict"}) > 0
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MusterPrimaryConflict", alertstate="firing"})
+          and on (job) job:muster_data_current:missing
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -211,7 +226,10 @@ groups:
 
       # Unlike MusterServiceDown, this also fires while replicas pass the check.
       - alert: MusterNoPrimary
-        expr: max without (instance, pod, problem) (muster_service_primary_problem{problem="no-primary"}) > 0
+        expr: >-
+          max without (instance, pod, problem) (muster_service_primary_problem{problem="no-primary"}) > 0
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MusterNoPrimary", alertstate="firing"})
+          and on (job) job:muster_data_current:missing
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -221,7 +239,10 @@ groups:
 
       # The node has already waited for 10 to 30 s.
       - alert: MusterCheckWithoutVerdicts
-        expr: sum without (instance, pod) (muster_health_unchecked) > 0
+        expr: >-
+          sum without (instance, pod) (muster_health_unchecked) > 0
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MusterCheckWithoutVerdicts", alertstate="firing"})
+          and on (job) job:muster_data_current:missing
         labels: {severity: warning}
         annotations:
           summary: "The health check of {{ $labels.service }} gives no verdicts for {{ $value }} of its instances"

@@ -29,6 +29,8 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Time after which a member that has started takes its saved lapses, although no other has responded.
+const PEER_WAIT: Millis = Millis::from_secs(5);
 
 type PendingLapses = BoxFuture<'static, Vec<SharedLapses>>;
 
@@ -63,6 +65,8 @@ struct Observer {
     barrier: Option<BoxFuture<'static, bool>>,
     /// The pending call of [`Sources::peer_lapses`].
     lapses: Option<PendingLapses>,
+    /// When that call began, until [`PEER_WAIT`] has passed.
+    asked_at: Option<Millis>,
     /// The members as events have reported them. The bus's history also has what this node saw in isolation.
     reported: HealthHistory,
     /// The offset of the date that the health history is based on.
@@ -105,6 +109,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         quorum_alert: QuorumAlert::default(),
         barrier: None,
         lapses: None,
+        asked_at: None,
         reported: HealthHistory::default(),
         date_offset,
         advertised: Vec::new(),
@@ -114,7 +119,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     observer.events.open(observer.sources.clock.clone());
     observer.services.set_current(is_current);
     if is_current {
-        observer.lapses = Some((observer.sources.peer_lapses)());
+        observer.ask_for_lapses();
         observer.go_live();
     }
     let (sender, stopped) = oneshot::channel();
@@ -181,17 +186,26 @@ impl Observer {
         }
     }
 
+    fn ask_for_lapses(&mut self) {
+        self.lapses = Some((self.sources.peer_lapses)());
+        self.asked_at = Some(self.sources.clock.now());
+    }
+
     /// Waits for the next round, or for the lapses of the other members.
     async fn pause(&mut self) {
         let Some(pending) = &mut self.lapses else { return tokio::time::sleep(INTERVAL).await };
-        let Ok(lapses) = tokio::time::timeout(INTERVAL, pending).await else { return };
-        self.lapses = None;
+        let response = tokio::time::timeout(INTERVAL, pending).await.ok();
+        let now = self.sources.clock.now();
+        if response.is_some() {
+            self.lapses = None;
+        } else if self.asked_at.take_if(|at| now.since(*at) >= PEER_WAIT).is_none() {
+            return;
+        }
         // An adopted lapse ends at once if its service seems to work, so the instances must be up to date.
         self.observe_services(|_| true).await;
-        for shared in lapses {
-            let adopted = self.events.history_mut().adopt_lapses(shared);
-            self.review(adopted).await;
-        }
+        let date = self.date();
+        let adopted = self.events.history_mut().adopt_lapses(date, response.unwrap_or_default());
+        self.review(adopted).await;
     }
 
     /// Decides the states that change without an update: at the end of a grace, or when this member
@@ -201,7 +215,7 @@ impl Observer {
         let mut due = self.services.take_overdue(now, &mut self.events.history_mut());
         if has_caught_up {
             due.extend(self.services.set_current(true));
-            self.lapses = Some((self.sources.peer_lapses)());
+            self.ask_for_lapses();
         }
         self.review(due).await;
     }

@@ -1,10 +1,11 @@
 //! Events in a cluster: every member derives them, and one delivers them.
 
+use crate::outsiders::wait_for_output;
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{ELECTION_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
 use muster_tests::webhook::Receiver;
-use muster_tests::{Cluster, Grpc, Node, eventually};
+use muster_tests::{Cluster, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -203,4 +204,48 @@ fn restarts_neither_lose_events_nor_repeat_delivered_ones() {
     assert_eq!(delivered.len(), 30, "{delivered:?}");
     // Events just after a member's start may swap places.
     assert_eq!(delivered[10..20], names[10..20]);
+}
+
+#[test]
+fn outage_outlasts_a_restart_of_all_members_and_ends_with_service_up() {
+    let receiver = Receiver::start();
+    let hook = format!("[[hook]]\nplugin = \"webhook\"\nsettings = {{ url = \"{}\" }}\n", receiver.url());
+    let mut cluster = Cluster::start_with(3, |config| config.append(&hook));
+    wait_all_up(&cluster);
+    deliverer(&cluster);
+    let register = |node: &Node, timeout: u64| {
+        let metadata = json!({
+            "preserved.heart.beat.interval": "500",
+            "preserved.heart.beat.timeout": timeout.to_string(),
+            "preserved.ip.delete.timeout": timeout.to_string(),
+        });
+        let query =
+            format!("serviceName=orders&ip=127.0.0.9&port=80&metadata={}", encode(&metadata.to_string()));
+        node.post(format!("/nacos/v1/ns/instance?{query}")).is(200, "ok");
+    };
+    let wait_for_outage = |cluster: &Cluster| {
+        for node in cluster.all() {
+            eventually(ELECTION_TIMEOUT, || {
+                let saved = std::fs::read_to_string(node.data().join("remembered.jsonl")).unwrap_or_default();
+                let is_down = node.metric("muster_services_down") == 1.0;
+                ensure(is_down && saved.contains(r#""is_reported":true"#), || saved)
+            });
+            wait_for_output(node, "incidents", 0, &["orders"]);
+        }
+    };
+    register(cluster.node(0), 2_000);
+    receiver.wait_for("service.down");
+    wait_for_outage(&cluster);
+
+    cluster.stop(0);
+    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    cluster.revive_all();
+    cluster.wait_all_ready();
+    deliverer(&cluster);
+    wait_for_outage(&cluster);
+    register(cluster.node(1), 600_000);
+    receiver.wait_for("service.up");
+    let events = receiver.events();
+    let down = events.iter().filter(|event| event["kind"] == "service.down");
+    assert_eq!(down.map(|event| event["id"].to_string()).collect::<BTreeSet<_>>().len(), 1, "{events:?}");
 }

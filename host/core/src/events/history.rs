@@ -5,7 +5,7 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
-use super::lapses::{Lapses, ServiceStates, SharedLapses};
+use super::lapses::{Lapses, Resumption, ServiceStates, SharedLapses};
 use super::losses::Losses;
 use super::outage::{InstanceAddress, Outage};
 use super::reasons::Reason;
@@ -224,10 +224,27 @@ impl HealthHistory {
         self.lapses.share()
     }
 
-    /// Takes the lapses of another member. Returns the services that need a
+    /// Returns all lapses, for [`restore_lapses`](Self::restore_lapses) after a restart.
+    pub fn save_lapses(&self) -> SharedLapses {
+        self.lapses.save()
+    }
+
+    /// Takes the lapses of the previous process. They count until the first
+    /// [`adopt_lapses`](Self::adopt_lapses), and after it unless another member has later ones.
+    pub fn restore_lapses(&mut self, saved: SharedLapses) {
+        self.lapses.restore(saved);
+    }
+
+    /// Takes the lapses of the other members that have responded. Returns the services that need a
     /// [review](super::ServiceTracker::review) now.
-    pub fn adopt_lapses(&mut self, shared: SharedLapses) -> Vec<ServiceKey> {
-        self.lapses.adopt(shared)
+    pub fn adopt_lapses(&mut self, now: Millis, peers: Vec<SharedLapses>) -> Vec<ServiceKey> {
+        let Resumption { mut adopted, reported } = self.lapses.resume(now, peers);
+        // The review then reports those that work again.
+        reported.iter().for_each(|service| self.service_mut(service).has_failed = true);
+        adopted.extend(reported);
+        adopted.sort_unstable();
+        adopted.dedup();
+        adopted
     }
 
     /// Follows the row of a namespace. The services of a deleted one are not down, also while they stop.

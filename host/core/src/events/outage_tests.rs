@@ -56,6 +56,8 @@ struct Story {
     metadata: ServiceMetadata,
     /// The summaries of `service.down`.
     messages: Vec<String>,
+    /// The number of `service.up`.
+    recoveries: usize,
 }
 
 impl Story {
@@ -74,6 +76,7 @@ impl Story {
     fn record(&mut self, events: &[Event]) {
         let down = events.iter().filter(|event| event.kind == EventKind::ServiceDown);
         self.messages.extend(down.map(Event::summary));
+        self.recoveries += events.iter().filter(|event| event.kind == EventKind::ServiceUp).count();
     }
 
     /// Replaces the instances. Those that go were `lost`, or else deregistered.
@@ -106,10 +109,24 @@ impl Story {
     }
 
     fn adopt(&mut self, shared: SharedLapses) -> &mut Self {
-        for service in self.history.adopt_lapses(shared) {
-            self.tracker.review(self.now, &service, &mut self.history);
+        self.adopt_all(vec![shared])
+    }
+
+    fn adopt_all(&mut self, peers: Vec<SharedLapses>) -> &mut Self {
+        for service in self.history.adopt_lapses(self.now, peers) {
+            let events = self.tracker.review(self.now, &service, &mut self.history);
+            self.recoveries += events.iter().filter(|event| event.kind == EventKind::ServiceUp).count();
         }
         self
+    }
+
+    /// Returns the member's next process, which starts at `now` and finds `instances`.
+    fn restarted(&self, now: Millis, instances: &[Instance]) -> Self {
+        let saved = serde_json::to_string(&self.history.save_lapses()).unwrap();
+        let mut next = Self { now, instances: instances.to_vec(), ..Self::default() };
+        next.history.restore_lapses(serde_json::from_str(&saved).unwrap());
+        next.tracker.start(now, next.snapshot(), &mut next.history);
+        next
     }
 
     /// Does what `service retire --keep` does.
@@ -308,4 +325,53 @@ fn loop_of_short_lives_has_failed_after_its_grace() {
     story.set(&[]);
     let between = [(); 8].map(|()| story.wait(14).set(&[unready(2)]).wait(6).set(&[]).states()[1]);
     assert_eq!(between, [Idle, Idle, Idle, Idle, Idle, Idle, Down, Down]);
+}
+
+fn failed() -> Story {
+    let mut story = Story::new(&[working(1)]);
+    story.kill().wait(5);
+    story
+}
+
+const DOWNTIME: Millis = Millis::from_secs(600);
+
+#[test]
+fn outage_outlasts_restarts_and_ends_with_one_recovery() {
+    let first = failed();
+    // The second process ends before it has asked the other members.
+    let second = first.restarted(first.now + DOWNTIME, &[]);
+    let mut third = second.restarted(second.now + DOWNTIME, &[]);
+    assert_eq!(third.states(), [Down, Down]);
+    assert_eq!(third.adopt_all(Vec::new()).wait(200).states(), [Down, Down]);
+    assert_eq!(third.set(&[working(1)]).states(), [Working, Working]);
+    assert_eq!((third.messages.len(), third.recoveries), (0, 1));
+}
+
+#[test]
+fn recovery_during_a_restart_is_sent_unless_a_running_member_has_seen_it() {
+    let mut running = failed();
+    let later = running.now + DOWNTIME;
+    running.wait(1).set(&[working(1)]);
+    let start = || failed().restarted(later, &[working(1)]);
+    let mut started_first = start();
+    assert_eq!(started_first.adopt_all(Vec::new()).recoveries, 1);
+    for (peer, expected) in [(start(), 1), (started_first, 1), (running, 0)] {
+        assert_eq!(start().adopt(peer.history.share_lapses()).recoveries, expected);
+    }
+}
+
+#[test]
+fn saved_outage_gives_way_to_a_member_that_has_run_for_longer() {
+    let mut longer = failed();
+    let later = longer.now + DOWNTIME;
+    longer.set(&[working(1)]).set(&[]).wait(5);
+    for peer in [longer.restarted(later, &[]), longer] {
+        let mut outdated = failed().restarted(later, &[]);
+        assert_eq!(outdated.adopt(peer.history.share_lapses()).states(), [Down, Idle]);
+    }
+    let mut new_disk = Story::default().restarted(later, &[]);
+    let mut own = failed().restarted(later, &[]);
+    let shared = [&own, &new_disk].map(|member| member.history.share_lapses());
+    assert_eq!(new_disk.adopt(shared[0].clone()).states(), [Down, Down]);
+    assert_eq!(own.adopt(shared[1].clone()).states(), [Down, Down]);
 }

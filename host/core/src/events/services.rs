@@ -86,6 +86,9 @@ impl ServiceTracker {
     /// Forgets old lapses, and returns the services that need a [review](Self::review) because their grace
     /// has ended.
     pub fn take_overdue(&mut self, now: Millis, history: &mut HealthHistory) -> Vec<ServiceKey> {
+        if !self.is_behind {
+            history.lapses.current_at = now;
+        }
         // The date may have been set back.
         if (self.reviewed_at..self.reviewed_at + REVIEW_INTERVAL).contains(&now) {
             return Vec::new();

@@ -5,9 +5,11 @@
 //!
 //! The line after the header is the exception: it has the latest list time, and is overwritten in place. It
 //! also reads as an empty list, so releases that do not know the time pass over it.
+//! So does a line with the lapses, of which the last one wins too.
 
 use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
+use muster_core::events::SharedLapses;
 use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 const HEADER: &str = r#"{"muster":"instances last seen","version":1}"#;
+/// The start of a line with the lapses.
+const LAPSES_START: &[u8] = br#"{"lapses":"#;
 /// More than the header and the line of the list time take.
 const MAX_HEAD_BYTES: u64 = 1_024;
 /// Maximum size of the current lists. Further lists are not stored.
@@ -67,6 +71,31 @@ struct TimeLine {
     list_time: Millis,
 }
 
+#[derive(Deserialize)]
+struct LapsesLine {
+    lapses: SharedLapses,
+}
+
+/// Returns the end of a line that has something else than a list.
+fn encode_no_list() -> io::Result<Vec<u8>> {
+    Ok(encode(&ServiceKey::new("", "", "-"), &[])?.split_off(1))
+}
+
+/// Reads the saved lapses, however old they are. A file of a release before 0.10.0 has none.
+pub(super) fn read_lapses(path: &Path) -> Result<SharedLapses, ReadError> {
+    let mut lapses = SharedLapses::default();
+    let Some((lines, _)) = open(path)? else { return Ok(lapses) };
+    for line in lines {
+        let line = line?;
+        if line.starts_with(LAPSES_START)
+            && let Ok(line) = serde_json::from_slice::<LapsesLine>(&line)
+        {
+            lapses = line.lapses;
+        }
+    }
+    Ok(lapses)
+}
+
 /// Returns the start of the line of the list time. It has the same length for every time.
 fn encode_time(time: Millis) -> String {
     format!(r#"{{"listTime":{:20},"#, time.0)
@@ -85,8 +114,10 @@ pub(super) fn modified_at(metadata: &Metadata) -> io::Result<Millis> {
     Ok(Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)))
 }
 
-/// Reads the file, if it exists.
-pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
+type Lines = io::Split<BufReader<io::Take<File>>>;
+
+/// Returns the lines after the header and the modification time, if the file exists.
+fn open(path: &Path) -> Result<Option<(Lines, Millis)>, ReadError> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -101,6 +132,12 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     if lines.next().transpose()?.is_none_or(|head| head != HEADER.as_bytes()) {
         return Err(ReadError::UnknownFormat);
     }
+    Ok(Some((lines, modified_at)))
+}
+
+/// Reads the lists, if the file exists.
+pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
+    let Some((lines, modified_at)) = open(path)? else { return Ok(None) };
     let mut lists = HashMap::new();
     let mut damaged = 0;
     for line in lines {
@@ -126,6 +163,9 @@ pub(super) struct ListFile {
     live_bytes: u64,
     warned_full: bool,
     list_time: Millis,
+    /// The latest line with the lapses.
+    lapses: Vec<u8>,
+    has_new_lapses: bool,
 }
 
 impl ListFile {
@@ -139,6 +179,8 @@ impl ListFile {
             live_bytes: 0,
             warned_full: false,
             list_time: Millis(0),
+            lapses: Vec::new(),
+            has_new_lapses: false,
         }
     }
 
@@ -148,14 +190,28 @@ impl ListFile {
 
     /// Writes the changed lists. After an error, the next write replaces the file.
     pub(super) fn write(&mut self, published: &PublishedServices) -> io::Result<()> {
+        let live_bytes = self.live_bytes + self.lapses.len() as u64;
         let written = match self.file.take().zip(published.take_unsaved()) {
-            Some((file, changed)) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * self.live_bytes) => {
+            Some((file, changed)) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * live_bytes) => {
                 self.append(file, &changed, published)
             }
             _ => self.rewrite(&published.all()),
         };
         self.file = Some(written?);
         Ok(())
+    }
+
+    /// Sets the lapses that the next [`write`](Self::write) saves.
+    pub(super) fn set_lapses(&mut self, lapses: &SharedLapses) -> io::Result<()> {
+        self.lapses = [LAPSES_START, &serde_json::to_vec(lapses)?, b",", &encode_no_list()?].concat();
+        self.has_new_lapses = true;
+        Ok(())
+    }
+
+    fn write_lapses(&mut self, out: &mut impl Write) -> io::Result<()> {
+        self.has_new_lapses = false;
+        self.bytes += self.lapses.len() as u64;
+        out.write_all(&self.lapses)
     }
 
     /// Saves the latest list time, and returns whether it has changed.
@@ -182,8 +238,8 @@ impl ListFile {
         out.write_all(HEADER.as_bytes())?;
         out.write_all(b"\n")?;
         out.write_all(encode_time(self.list_time).as_bytes())?;
-        let empty_list = encode(&ServiceKey::new("", "", "-"), &[])?;
-        out.write_all(empty_list.strip_prefix(b"{").unwrap_or_default())?;
+        out.write_all(&encode_no_list()?)?;
+        self.write_lapses(&mut out)?;
         for service in services {
             self.write_list(&mut out, &service.snapshot.key, Some(service))?;
         }
@@ -198,6 +254,9 @@ impl ListFile {
     ) -> io::Result<File> {
         let before = self.bytes;
         let mut out = BufWriter::new(file);
+        if self.has_new_lapses {
+            self.write_lapses(&mut out)?;
+        }
         for key in changed {
             self.write_list(&mut out, key, published.get(key).as_deref())?;
         }

@@ -1,5 +1,5 @@
 //! Stores the ephemeral instances in the data directory, so that a restarted node can serve them until their
-//! providers return.
+//! providers return. The lapses are stored with them, so that a restart of all members ends no outage.
 //!
 //! One task writes the lists that have changed, at most once a second. It writes once
 //! more at shutdown, before connections are closed. I/O errors are only logged: without the file, the node
@@ -13,7 +13,9 @@ use crate::naming::{NamingError, NamingHandle, PublishedServices};
 use file::{ListFile, LoadedLists, ReadError};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
+use muster_core::events::{HealthHistory, SharedLapses};
 use muster_core::{Instance, Millis, ServiceKey};
+use parking_lot::RwLock;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,8 @@ const RESTORE_BATCH: usize = 256;
 const BORROW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer
-/// ones of other members, and stores the published lists from then on.
+/// ones of other members, and stores the published lists from then on. Restores and stores the lapses of
+/// `history` too.
 ///
 /// Call this after the initial load: until then the file is neither read nor written.
 ///
@@ -46,8 +49,11 @@ pub async fn start(
     tasks: &Tasks,
     path: PathBuf,
     naming: &NamingHandle,
+    history: Arc<RwLock<HealthHistory>>,
     clock: Clock,
 ) -> Result<(), NamingError> {
+    let lapses = load_lapses(path.clone()).await;
+    history.write().restore_lapses(lapses);
     let file = path.clone();
     let saved = tokio::task::spawn_blocking(move || {
         let modified_at = file::modified_at(&std::fs::metadata(&file).ok()?).ok()?;
@@ -76,8 +82,16 @@ pub async fn start(
     while !naming.step(|naming, _| naming.is_loaded()).await? {
         tokio::time::sleep(BORROW_POLL_INTERVAL).await;
     }
-    start_writer(tasks, path, naming.published().clone(), clock);
+    start_writer(tasks, path, naming.published().clone(), history, clock);
     Ok(())
+}
+
+async fn load_lapses(path: PathBuf) -> SharedLapses {
+    let read = tokio::task::spawn_blocking(move || file::read_lapses(&path)).await;
+    read.unwrap_or_else(|error| Err(std::io::Error::from(error).into())).unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot read the saved outages; starting without them");
+        SharedLapses::default()
+    })
 }
 
 /// Loads the last-known instances, unless the file is missing, unreadable or too old.
@@ -123,8 +137,22 @@ fn usable_lists(
 }
 
 /// Spawns the task that stores the published lists.
-fn start_writer(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, clock: Clock) {
-    let writer = ListWriter { file: ListFile::new(path), published, clock, touched_at: None, failing: false };
+fn start_writer(
+    tasks: &Tasks,
+    path: PathBuf,
+    published: Arc<PublishedServices>,
+    history: Arc<RwLock<HealthHistory>>,
+    clock: Clock,
+) {
+    let writer = ListWriter {
+        file: ListFile::new(path),
+        published,
+        history,
+        lapses: None,
+        clock,
+        touched_at: None,
+        failing: false,
+    };
     tasks.spawn("last-known", |stop| run(writer, stop));
 }
 
@@ -135,6 +163,10 @@ async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
             () = tokio::time::sleep(pause) => false,
             () = stop.cancelled() => true,
         };
+        if is_stopping {
+            // Their date tells the next processes which member has run longest.
+            writer.lapses = None;
+        }
         let started = Instant::now();
         writer = match tokio::task::spawn_blocking(move || writer.write_once()).await {
             Ok(writer) => writer,
@@ -153,6 +185,9 @@ async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
 struct ListWriter {
     file: ListFile,
     published: Arc<PublishedServices>,
+    history: Arc<RwLock<HealthHistory>>,
+    /// The lapses that `file` was last given.
+    lapses: Option<SharedLapses>,
     clock: Clock,
     /// By the system clock, so that correcting it also corrects the age of the file.
     touched_at: Option<Millis>,
@@ -182,6 +217,11 @@ impl ListWriter {
 
     fn write(&mut self) -> std::io::Result<()> {
         let has_new_time = self.file.write_list_time(self.clock.latest_list_time())?;
+        let lapses = self.history.read().save_lapses();
+        if self.lapses.as_ref().is_none_or(|saved| !saved.has_same_lapses(&lapses)) {
+            self.file.set_lapses(&lapses)?;
+            self.lapses = Some(lapses);
+        }
         self.file.write(&self.published)?;
         let date = self.clock.system_date();
         if has_new_time || self.touched_at.is_none_or(|at| at.0.abs_diff(date.0) >= TOUCH_INTERVAL.0) {

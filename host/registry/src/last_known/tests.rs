@@ -170,8 +170,29 @@ async fn shutdown_writes_the_latest_lists() {
     let path = directory.path().join("lists");
     let published = Arc::new(PublishedServices::default());
     let tasks = Tasks::new();
-    start_writer(&tasks, path.clone(), published.clone(), Clock::system());
+    start_writer(&tasks, path.clone(), published.clone(), Arc::default(), Clock::system());
     published.publish(Arc::new(service("a", 1, &[80])));
     tasks.drain(Instant::now() + Duration::from_secs(20)).await.unwrap();
     assert_eq!(read(&path), [entry("a", &[80])]);
+}
+
+#[test]
+fn last_whole_line_of_lapses_is_read_and_is_no_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("lists");
+    let lapses = |namespace: &str| -> SharedLapses {
+        serde_json::from_value(serde_json::json!({"open": [], "deleted": [[namespace, 1]]})).unwrap()
+    };
+    let has = |expected: &SharedLapses| file::read_lapses(&path).unwrap().has_same_lapses(expected);
+    let mut file = Stored::new(&path);
+    file.write([service("a", 1, &[80])]);
+    assert!(has(&SharedLapses::default()));
+    for namespace in ["first", "second"] {
+        file.0.set_lapses(&lapses(namespace)).unwrap();
+        file.write([]);
+    }
+    assert_eq!(read(&path), [entry("a", &[80])]);
+    let mut appended = std::fs::File::options().append(true).open(&path).unwrap();
+    appended.write_all(br#"{"lapses":{"open":["#).unwrap();
+    assert!(has(&lapses("second")));
 }

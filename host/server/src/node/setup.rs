@@ -369,7 +369,9 @@ pub(super) async fn start_last_known(
         return Ok(());
     }
     let file = context.data_dir.file(LAST_KNOWN_FILE);
-    let started = last_known::start(&context.stages.last_known, file, naming, context.clock.clone()).await;
+    let history = context.events.shared_history();
+    let started =
+        last_known::start(&context.stages.last_known, file, naming, history, context.clock.clone()).await;
     started.map_err(StartError::LastKnown)
 }
 

@@ -66,12 +66,34 @@ impl Sighting {
     }
 }
 
-/// The lapses that one member passes to another, which has missed their start.
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// The lapses that a member passes to another, which has missed their start, or to its own next process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SharedLapses {
     /// Newest first.
     open: Vec<(ServiceKey, Lapse)>,
     deleted: Vec<(Box<str>, Millis)>,
+    /// Set for saved lapses: the last time at which their member was current.
+    #[serde(default)]
+    saved_at: Option<Millis>,
+    /// Since when a running member has followed them.
+    #[serde(default)]
+    followed_since: Millis,
+}
+
+impl SharedLapses {
+    /// Returns whether both have the same lapses, whenever they were taken.
+    pub fn has_same_lapses(&self, other: &Self) -> bool {
+        self.open == other.open && self.deleted == other.deleted
+    }
+}
+
+/// The result of [`Lapses::resume`].
+#[derive(Debug, Default)]
+pub(super) struct Resumption {
+    /// The services whose lapses were taken.
+    pub adopted: Vec<ServiceKey>,
+    /// The services that were reported as down, and whose recovery no member may have seen.
+    pub reported: Vec<ServiceKey>,
 }
 
 /// The open lapses that this member knows of.
@@ -80,6 +102,11 @@ pub(super) struct Lapses {
     open: ServiceMap<Lapse>,
     /// The recently deleted namespaces, with the time of their deletion.
     deleted: HashMap<Box<str>, Millis>,
+    /// Those of the previous process, until the other members have been asked for later ones.
+    saved: Option<SharedLapses>,
+    followed_since: Millis,
+    /// The last time at which this member was current.
+    pub current_at: Millis,
 }
 
 impl Lapses {
@@ -171,13 +198,54 @@ impl Lapses {
         services
     }
 
+    /// Keeps the lapses of the previous process for [`resume`](Self::resume).
+    pub(super) fn restore(&mut self, saved: SharedLapses) {
+        self.saved = Some(SharedLapses { saved_at: saved.saved_at.or(Some(Millis(0))), ..saved });
+    }
+
+    /// Takes the lapses of the running `peers`. If all of them have just started too, takes the latest saved
+    /// ones instead: an earlier file may have a lapse that has ended since.
+    pub(super) fn resume(&mut self, now: Millis, peers: Vec<SharedLapses>) -> Resumption {
+        let (mut taken, saved): (Vec<_>, Vec<_>) =
+            peers.into_iter().partition(|peer| peer.saved_at.is_none());
+        let mut reported = Vec::new();
+        if let Some(own) = self.saved.take() {
+            self.followed_since = now;
+            let latest = saved.into_iter().chain([own]).max_by_key(|one| one.saved_at).unwrap_or_default();
+            // A member that has run throughout has sent the recoveries.
+            if taken.iter().all(|peer| Some(peer.followed_since) > latest.saved_at) {
+                let open = latest.open.iter().filter(|(_, lapse)| lapse.report != LapseReport::Nothing);
+                reported = open.map(|(service, _)| service.clone()).collect();
+            }
+            if taken.is_empty() {
+                taken.push(latest);
+            }
+        }
+        let adopted = taken.into_iter().flat_map(|shared| self.adopt(shared)).collect();
+        Resumption { adopted, reported }
+    }
+
     /// Returns what another member gets.
     pub(super) fn share(&self) -> SharedLapses {
-        let mut all: Vec<_> = self.open.iter().map(|(service, lapse)| (service.clone(), *lapse)).collect();
-        all.sort_unstable_by_key(|(_, lapse)| Reverse(lapse.emptied_at.unwrap_or(lapse.since)));
-        all.truncate(MAX_SHARED);
-        let deleted = self.deleted.iter().take(MAX_SHARED).map(|(namespace, at)| (namespace.clone(), *at));
-        SharedLapses { open: all, deleted: deleted.collect() }
+        let mut shared = self.saved.clone().unwrap_or_else(|| self.list());
+        shared.open.truncate(MAX_SHARED);
+        shared.deleted.truncate(MAX_SHARED);
+        shared
+    }
+
+    /// Returns what the next process gets.
+    pub(super) fn save(&self) -> SharedLapses {
+        self.saved.clone().unwrap_or_else(|| SharedLapses { saved_at: Some(self.current_at), ..self.list() })
+    }
+
+    fn list(&self) -> SharedLapses {
+        let mut open: Vec<_> = self.open.iter().map(|(service, lapse)| (service.clone(), *lapse)).collect();
+        let start = |lapse: &Lapse| Reverse(lapse.emptied_at.unwrap_or(lapse.since));
+        open.sort_unstable_by(|one, other| (start(&one.1), &one.0).cmp(&(start(&other.1), &other.0)));
+        let mut deleted: Vec<_> =
+            self.deleted.iter().map(|(namespace, at)| (namespace.clone(), *at)).collect();
+        deleted.sort_unstable();
+        SharedLapses { open, deleted, saved_at: None, followed_since: self.followed_since }
     }
 
     /// Returns the services whose grace has ended after `start`, and by `now`.
@@ -229,11 +297,16 @@ impl Lapses {
 
     pub(super) fn shift(&mut self, offset: i64) {
         self.open.values_mut().for_each(|lapse| lapse.shift(offset));
-        self.deleted.values_mut().for_each(|time| *time = time.shifted(offset));
+        let times = self.deleted.values_mut().chain([&mut self.followed_since, &mut self.current_at]);
+        times.for_each(|time| *time = time.shifted(offset));
     }
 
     pub(super) fn states(&self, now: Millis, is_current: bool) -> ServiceStates {
-        ServiceStates { now, lapses: self.clone(), is_current }
+        let mut lapses = self.clone();
+        if let Some(saved) = lapses.saved.take() {
+            lapses.adopt(saved);
+        }
+        ServiceStates { now, lapses, is_current }
     }
 }
 

@@ -117,7 +117,7 @@ impl World {
         let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
         let mut events = tracker.observe(now, (&list.key, &update), |_| None, history);
         for shared in lapses {
-            let adopted = history.adopt_lapses(shared);
+            let adopted = history.adopt_lapses(now, vec![shared]);
             events.extend(adopted.iter().flat_map(|service| tracker.review(now, service, history)));
         }
         events

@@ -231,13 +231,16 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     })
 }
 
-/// Returns the lapses of the other members, once one of them has responded.
+/// Returns the lapses of the other members, once one that is current has responded.
 pub async fn peer_lapses(app: Arc<NamingApi>) -> Vec<SharedLapses> {
     let request = SituationRequest { before: Millis(0), affected: Vec::new(), lapses: true };
     loop {
         let responses = app.peers.request_all::<(Recollection, IgnoredAny)>(SITUATION, &request).await;
-        if !responses.value.is_empty() || responses.missing.is_empty() {
-            return responses.value.into_iter().filter_map(|response| response.value.0.lapses).collect();
+        let is_alone = responses.value.is_empty() && responses.missing.is_empty();
+        let lapses: Vec<_> =
+            responses.value.into_iter().filter_map(|response| response.value.0.lapses).collect();
+        if is_alone || !lapses.is_empty() {
+            return lapses;
         }
         tokio::time::sleep(LAPSE_RETRY_DELAY).await;
     }
