@@ -51,8 +51,8 @@ pub enum ConnectFailure {
     /// The node there, or this one, is a sole voter that has yielded.
     #[error("one of the two is a cluster of its own, and has yielded to another node")]
     Yielded,
-    /// The node there, or this one, is an empty sole voter, and the other has no group.
-    #[error("the only voter has no data, and admits no node until all that it lists have answered")]
+    /// The node there, or this one, is a sole voter that awaits a listed node, and the other has no group.
+    #[error("the only voter admits no node until all that it lists have answered, and have no data")]
     AwaitsMembers,
     /// A node without a group has the address of a member that the lookup omits.
     #[error("it runs with an empty data directory, but the lookup does not name it")]

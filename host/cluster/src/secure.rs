@@ -111,7 +111,7 @@ pub(super) struct PeerHello {
     /// Present if it is the only voter of its group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sole_voter: Option<Contender>,
-    /// Whether it is an empty sole voter that admits no node yet.
+    /// Whether it is a sole voter that admits no node yet.
     #[serde(default)]
     pub(super) awaits_members: bool,
     /// Whether it dials an address that its lookup does not name.

@@ -4,7 +4,7 @@
 
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_core::cluster::sole_voter::ServiceRecord;
-use muster_raft::RaftGroupId;
+use muster_raft::{RaftGroupId, Store};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::PathBuf;
@@ -39,12 +39,17 @@ impl ServiceRecordFile {
         spawn_blocking(move || atomic_file::write(&path, &content, PRIVATE, Fsync::FileAndDirectory)).await?
     }
 
-    /// Deletes the record of a node that runs standalone again, so that it can grow into a cluster later.
-    pub fn discard(&self) {
-        if let Err(error) = std::fs::remove_file(&self.0)
+    /// Resets the record of a node that runs standalone, so that it can grow into a cluster later.
+    pub async fn reset(&self, store: &Store) {
+        let reset = if store.is_founder() {
+            std::fs::remove_file(&self.0)
+        } else {
+            self.write(store.group(), ServiceRecord::standalone()).await
+        };
+        if let Err(error) = reset
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %self.0.display(), "failed to delete an outdated file");
+            tracing::warn!(%error, path = %self.0.display(), "failed to reset an outdated file");
         }
     }
 }

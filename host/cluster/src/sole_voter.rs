@@ -112,19 +112,19 @@ impl ClusterHub {
 
     /// Returns whether this node is a sole voter that [awaits](SoleVoter::awaits) a listed node.
     pub(super) async fn awaits_members(&self) -> bool {
-        // With this setting, an operator has chosen the node to found the cluster.
-        if !self.is_sole_voter() || self.options().bootstrap_expect == Some(1) {
+        if !self.is_sole_voter() {
             return false;
         }
         self.refresh_has_data().await;
         let is_founder = self.store().is_founder();
+        let is_chosen = self.options().bootstrap_expect == Some(1);
         let state = self.state();
         let mut listed =
             state.members.peers().keys().filter(|address| self.options().members.is_listed(address));
         listed.any(|address| match state.attempts.get(address) {
             Some(attempt) if self.link_of(attempt).is_some() => false,
-            Some(attempt) => state.sole_voter.awaits(&attempt.contact, is_founder),
-            None => state.sole_voter.awaits(&Contact::Unknown, is_founder),
+            Some(attempt) => state.sole_voter.awaits(&attempt.contact, is_founder, is_chosen),
+            None => state.sole_voter.awaits(&Contact::Unknown, is_founder, is_chosen),
         })
     }
 

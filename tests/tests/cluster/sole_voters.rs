@@ -4,7 +4,8 @@ use crate::outsiders::wait_for_output;
 use muster_tests::node::{binary, copy_dir};
 use muster_tests::observe::{assert_withdrawn, wait_for_fitness, wait_for_leader};
 use muster_tests::process::Process;
-use muster_tests::{Cluster, Node};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Node, never};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -28,6 +29,12 @@ fn standalone_data(content: Option<&str>) -> TempDir {
     content.inspect(|content| publish(&node, content));
     node.stop();
     node.copy_data()
+}
+
+fn empty(cluster: &mut Cluster, index: usize) {
+    cluster.kill(index);
+    cluster.wipe_data(index);
+    cluster.revive(index);
 }
 
 fn copy_of(data: &TempDir) -> impl FnOnce(&Path) {
@@ -56,9 +63,44 @@ fn first_of_three_clones_serves_whichever_boots_first_and_admits_the_emptied_oth
     cluster.wipe_data(1);
     cluster.revive(1);
     cluster.revive(0);
+    cluster.node(0).get(CONFIG).has(200, "newer");
+    assert_yielded(cluster.node(2));
+    empty(&mut cluster, 2);
+    wait_for_leader(&cluster, 3);
     wait_for_fitness(cluster.node(1), "fit");
     cluster.node(1).get(CONFIG).has(200, "newer");
-    assert_yielded(cluster.node(2));
+}
+
+#[test]
+fn test_node_or_outdated_clone_that_starts_first_admits_no_member_until_the_operator_decides() {
+    let mut original = Node::start();
+    publish(&original, "fee1");
+    original.stop();
+    let clone = original.copy_data();
+    original.start_again();
+    publish(&original, "fee7");
+    original.stop();
+    let production = original.copy_data();
+    for rival in [standalone_data(Some("hello")), clone] {
+        let mut cluster = Cluster::unstarted(3);
+        cluster.start_node(0, copy_of(&rival));
+        cluster.start_node(1, |_| ());
+        wait_for_output(cluster.node(0), "status", 1, &["admits no node until"]);
+        cluster.start_node(2, copy_of(&production));
+        assert_yielded(cluster.node(2));
+        for index in [0, 2] {
+            wait_for_output(cluster.node(index), "status", 1, &["`mv DATA-DIR DATA-DIR.unwanted`"]);
+        }
+        never(Duration::from_secs(3), || {
+            let reply = cluster.node(1).get(CONFIG);
+            ensure(reply.status == 503, || format!("{reply:?}"))
+        });
+
+        empty(&mut cluster, 0);
+        cluster.wait_all_ready();
+        wait_for_leader(&cluster, 3);
+        cluster.all().for_each(|node| _ = node.get(CONFIG).has(200, "fee7"));
+    }
 }
 
 #[test]

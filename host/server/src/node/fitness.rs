@@ -174,10 +174,10 @@ impl FitnessMonitor {
 
 fn yield_reason(winner: &str) -> String {
     format!(
-        "it is a cluster of its own, and has yielded to {winner}. If it has data, that may be the newest: \
-         to serve it, stop or unlist the others, remove only {} from its data directory, and restart it. To \
-         join that node instead, stop it and move its data directory to a safe place; see \"A member of \
-         another cluster\" in the manual",
+        "it is a cluster of its own, and has yielded to {winner}. If it has data, that may be the newest. \
+         To decide, stop each node whose data you do not want, run `mv DATA-DIR DATA-DIR.unwanted` there, \
+         and start it again. If that node is lost, unlist it, remove only {} from this data directory, and \
+         restart; see \"A member of another cluster\" in the manual",
         ServiceRecordFile::NAME
     )
 }

@@ -31,7 +31,7 @@ pub(super) async fn join(
 ) -> Result<Option<Arc<ClusterHub>>, StartError> {
     let service_record = ServiceRecordFile(context.data_dir.file(ServiceRecordFile::NAME));
     let Some(((socket, address), psk, links)) = cluster else {
-        service_record.discard();
+        service_record.reset(&context.store).await;
         return setup::start_last_known(context, &registry.naming).await.map(|()| None);
     };
     let id = NodeId(context.store.node_id());

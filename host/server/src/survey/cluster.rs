@@ -152,11 +152,14 @@ const fn connection_advice(failure: &ConnectFailure) -> &'static str {
         }
         ConnectFailure::PreviousRelease => "upgrade it; to downgrade the cluster, restore a backup",
         ConnectFailure::SameId | ConnectFailure::Yielded => {
-            "the node that refuses clients may have the newest data: keep its data directory, and choose \
-             which node serves as in \"A member of another cluster\" in the manual"
+            "the node that refuses clients may have the newest data. To decide, stop each node whose data \
+             you do not want, run `mv DATA-DIR DATA-DIR.unwanted` there, and start it again; see \"A member \
+             of another cluster\" in the manual"
         }
         ConnectFailure::AwaitsMembers => {
-            "start the listed nodes that are down with cluster settings, or take them out of the member list"
+            "start the listed nodes that are down with cluster settings, or take them out of the member \
+             list. If several have data, stop each whose data you do not want, run `mv DATA-DIR \
+             DATA-DIR.unwanted` there, and start it again; see \"A member of another cluster\" in the manual"
         }
         ConnectFailure::Unlisted => {
             "add it to every member's list; it then replaces the member that was there"

@@ -6,6 +6,10 @@
 //!
 //! A node's rank only rises until it yields, so the best one never yields, however outdated its knowledge of
 //! the others is. The rank follows from a stored [`ServiceRecord`], so restarts do not change it.
+//!
+//! No rank can tell which data an operator wants: a test node or a clone may be older, or have a longer log.
+//! So the winner only serves. It admits no member while another node may have data, because a larger group
+//! never yields. The operator decides by emptying the other nodes.
 
 use super::fitness::Standing;
 use crate::Millis;
@@ -77,6 +81,16 @@ pub struct ServiceRecord {
     /// The address and date at which it first served. A clone has another address, and so is later.
     first_served: Option<(String, Millis)>,
     yielded_to: Option<String>,
+    /// Whether a restored or recovered node has run standalone since, and so may have been cloned.
+    #[serde(default)]
+    was_standalone: bool,
+}
+
+impl ServiceRecord {
+    /// Returns the record of a restored or recovered node that runs standalone.
+    pub fn standalone() -> Self {
+        Self { was_standalone: true, ..Self::default() }
+    }
 }
 
 /// A sole voter's knowledge of itself and the listed nodes.
@@ -153,11 +167,16 @@ impl SoleVoter {
         is_founder && !self.record.has_data
     }
 
-    /// Returns whether a listed node keeps it from admitting members. A larger group never yields, so an
-    /// empty node must first know that no other has data.
-    pub fn awaits(&self, other: &Contact, is_founder: bool) -> bool {
-        self.yields_to_any_member(is_founder)
-            && (*other == Contact::Unknown || self.yields_to(other, is_founder))
+    /// Returns whether a listed node keeps it from admitting members, because that one has data or may have.
+    /// `is_chosen` means that an operator has let this node start a cluster without the others.
+    pub fn awaits(&self, other: &Contact, is_founder: bool, is_chosen: bool) -> bool {
+        // A restore or recovery is a choice too, and the nodes that it replaces may never answer.
+        let is_chosen = is_chosen || !(is_founder || self.record.was_standalone);
+        match other {
+            Contact::Groupless => false,
+            Contact::SoleVoter(rival) => rival.has_data || self.yields_to(other, is_founder),
+            Contact::Unknown | Contact::Member(_) => !is_chosen,
+        }
     }
 
     /// Records that the node is not a sole voter, so that Raft alone decides about its writes.

@@ -40,13 +40,26 @@ fn empty_node_yields_and_the_other_waits_for_that_until_a_timeout() {
 }
 
 #[test]
-fn only_an_empty_founder_awaits_nodes_that_may_have_data() {
-    let others = [Contact::Unknown, contact(&node(1, true)), contact(&node(1, false)), Contact::Groupless];
-    let awaited =
-        |has_data, is_founder| others.each_ref().map(|other| node(0, has_data).awaits(other, is_founder));
-    assert_eq!(awaited(false, true), [true, true, false, false]);
-    assert_eq!(awaited(true, true), [false; 4]);
-    assert_eq!(awaited(false, false), [false; 4]);
+fn node_awaits_those_with_data_and_unless_it_was_chosen_those_that_may_have_data() {
+    let others = [
+        contact(&node(1, true)),
+        Contact::Unknown,
+        Contact::Member(Standing::Unproven),
+        contact(&node(1, false)),
+        Contact::Groupless,
+    ];
+    let awaited = |node: &SoleVoter, is_founder, is_chosen| {
+        others.iter().take_while(|other| node.awaits(other, is_founder, is_chosen)).count()
+    };
+    let restored_long_ago = SoleVoter::new("0".into(), 0, ServiceRecord::standalone());
+    assert_eq!(awaited(&restored_long_ago, false, false), 3);
+    for own in [node(0, true), node(0, false)] {
+        assert_eq!(
+            [awaited(&own, true, false), awaited(&own, true, true), awaited(&own, false, false)],
+            [3, 1, 1]
+        );
+        assert!(!own.awaits(&Contact::Groupless, true, false));
+    }
 }
 
 #[test]
@@ -152,12 +165,42 @@ impl Network {
         }
     }
 
+    /// Returns the nodes that would admit an empty node.
+    fn admitting(&self) -> Vec<usize> {
+        let admits = |(node, seen): &(SoleVoter, Surroundings)| {
+            node.outcome() == Serving && !seen.contacts.values().any(|other| node.awaits(other, true, false))
+        };
+        (0..NODES).filter(|index| admits(&self.0[*index])).collect()
+    }
+
     fn with_outcome(&self, outcome: Outcome) -> Vec<usize> {
         (0..NODES).filter(|index| self.0[*index].0.outcome() == outcome).collect()
     }
 }
 
 proptest! {
+    /// Node 0 is the production node. The others are empty, test nodes or its clones.
+    #[test]
+    fn only_the_production_node_admits_members_once_the_others_are_emptied(
+        mut has_data in any::<[bool; NODES]>(),
+        events in events(),
+    ) {
+        has_data[0] = true;
+        let mut network = Network::new(has_data);
+        for (own, event) in &events {
+            network.apply(*own, event);
+            prop_assert!(network.admitting().iter().all(|node| *node == 0), "{:?}", network.admitting());
+        }
+        network.settle();
+        let is_contested = network.0[1..].iter().any(|(node, _)| node.has_data());
+        prop_assert_eq!(network.admitting(), if is_contested { vec![] } else { vec![0] });
+
+        let (production, seen) = &mut network.0[0];
+        seen.contacts.values_mut().for_each(|other| *other = Contact::Groupless);
+        production.decide(seen);
+        prop_assert_eq!(network.admitting(), [0]);
+    }
+
     #[test]
     fn one_node_wins_after_any_history_and_stays_the_winner(
         has_data in any::<[bool; NODES]>(),

@@ -116,10 +116,8 @@ impl World {
         let (tracker, history) = &mut self.nodes[node].as_mut().unwrap().events;
         let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
         let mut events = tracker.observe(now, (&list.key, &update), |_| None, history);
-        for shared in lapses {
-            let adopted = history.adopt_lapses(now, vec![shared]);
-            events.extend(adopted.iter().flat_map(|service| tracker.review(now, service, history)));
-        }
+        let adopted = history.adopt_lapses(now, lapses);
+        events.extend(adopted.iter().flat_map(|service| tracker.review(now, service, history)));
         events
     }
 
