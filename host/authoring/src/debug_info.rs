@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::Range;
 use std::path::Path;
+use wasm_encoder::{RawSection, Section};
 use wasmparser::{BinaryReader, BinaryReaderError, Parser, Payload};
 
 /// Sizes and section ids of the binary format. Source: the component model's Binary.md.
@@ -37,23 +38,11 @@ fn strip_sections(wasm: &[u8], is_component: bool) -> Result<Vec<u8>, BinaryRead
         }
         let is_module = is_component && id == MODULE_SECTION;
         match is_module.then(|| strip_sections(content, false)).transpose()? {
-            Some(module) if module.len() < size => append_section(&mut stripped, id, &module),
+            Some(module) if module.len() < size => RawSection { id, data: &module }.append_to(&mut stripped),
             _ => stripped.extend_from_slice(&wasm[start..reader.current_position()]),
         }
     }
     Ok(stripped)
-}
-
-fn append_section(wasm: &mut Vec<u8>, id: u8, content: &[u8]) {
-    wasm.push(id);
-    // The size is in LEB128.
-    let mut size = content.len();
-    while size >= 0x80 {
-        wasm.push(size as u8 | 0x80);
-        size >>= 7;
-    }
-    wasm.push(size as u8);
-    wasm.extend_from_slice(content);
 }
 
 /// The source lines of one component.
@@ -134,10 +123,10 @@ mod tests {
         let mut module = b"\0asm\x01\0\0\0".to_vec();
         for name in sections {
             let content = format!("{}{name:200}", char::from(name.len() as u8));
-            append_section(&mut module, CUSTOM_SECTION, content.as_bytes());
+            RawSection { id: CUSTOM_SECTION, data: content.as_bytes() }.append_to(&mut module);
         }
         let mut component = b"\0asm\x0d\0\x01\0".to_vec();
-        append_section(&mut component, MODULE_SECTION, &module);
+        RawSection { id: MODULE_SECTION, data: &module }.append_to(&mut component);
         component
     }
 

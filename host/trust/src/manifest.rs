@@ -8,6 +8,7 @@
 
 use crate::statement::sha256;
 use muster_wasm::{LoadError, PluginManifest};
+use wasm_encoder::{CustomSection, Section};
 
 /// Maximum size of a manifest, in bytes.
 pub const MAX_MANIFEST_BYTES: usize = 64 << 10;
@@ -19,25 +20,12 @@ const CHECKSUM_HEADER_BYTES: usize = 3 + CHECKSUM_SECTION.len();
 
 /// Returns the sections that embed `manifest` if they are appended to `component`.
 pub fn manifest_sections(component: &[u8], manifest: &str) -> Vec<u8> {
-    let section = |name: &str, text: &str| {
-        let content = [&with_size(name.as_bytes()), text.as_bytes()].concat();
-        // 0 is the id of a custom section.
-        [&[0], &*with_size(&content)].concat()
-    };
-    [section(CHECKSUM_SECTION, &checksum(component, manifest)), section(MANIFEST_SECTION, manifest)].concat()
-}
-
-/// Returns `content` after its size, which is in LEB128.
-fn with_size(content: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut size = content.len();
-    while size >= 0x80 {
-        bytes.push(size as u8 | 0x80);
-        size >>= 7;
+    let checksum = checksum(component, manifest);
+    let mut sections = Vec::new();
+    for (name, text) in [(CHECKSUM_SECTION, checksum.as_str()), (MANIFEST_SECTION, manifest)] {
+        CustomSection { name: name.into(), data: text.as_bytes().into() }.append_to(&mut sections);
     }
-    bytes.push(size as u8);
-    bytes.extend_from_slice(content);
-    bytes
+    sections
 }
 
 fn checksum(component: &[u8], manifest: &str) -> String {

@@ -171,11 +171,7 @@ fn new_id(call: &Call<'_>) -> Result<String, ApiError> {
 
 /// Generates a random UUID, as Nacos does.
 fn uuid() -> String {
-    let mut bytes: [u8; 16] = rand::random();
-    bytes[6] = bytes[6] & 0x0F | 0x40;
-    bytes[8] = bytes[8] & 0x3F | 0x80;
-    let hex = hex::encode(bytes);
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    uuid::Builder::from_random_bytes(rand::random()).into_uuid().to_string()
 }
 
 async fn declare(call: &Call<'_>) -> Result<(), ApiError> {
