@@ -4,11 +4,11 @@
 //! nothing. Names are fully qualified: `search` in `/etc/resolv.conf` and `/etc/hosts` are ignored, so that a
 //! setting resolves identically on every node.
 
+use resolv_conf::Config;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE, rdata::RData};
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    path::Path,
     pin::pin,
     time::Duration,
 };
@@ -44,6 +44,8 @@ pub enum DnsError {
     TimedOut,
     /// The name is invalid.
     BadName,
+    /// A server responded with SERVFAIL.
+    ServerFailure(String),
     /// Any other server or I/O error.
     Other(String),
 }
@@ -94,25 +96,20 @@ pub async fn servers(configured: Option<SocketAddr>) -> Result<Vec<SocketAddr>, 
     Ok(name_servers(&settings?))
 }
 
-/// Reads resolv.conf. A missing file counts as empty.
-pub(super) fn system_settings() -> Result<String, DnsError> {
-    match std::fs::read_to_string(Path::new(RESOLV_CONF)) {
-        Ok(text) => Ok(text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+/// Reads resolv.conf. A missing file counts as empty, and invalid lines are skipped, as in glibc.
+pub(super) fn system_settings() -> Result<Config, DnsError> {
+    match std::fs::read(RESOLV_CONF) {
+        Ok(bytes) => Ok(Config::parse_with_errors(&bytes).0),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Config::new()),
         Err(error) => Err(DnsError::Other(format!("{RESOLV_CONF}: {error}"))),
     }
 }
 
-/// Parses the name servers in resolv.conf, defaulting to localhost if there are none. Source: resolv.conf(5).
-pub(super) fn name_servers(text: &str) -> Vec<SocketAddr> {
-    let address = |line: &str| {
-        let mut words = line.split_whitespace();
-        let is_server = words.next() == Some("nameserver");
-        // The zone of a link-local address is dropped.
-        let address = words.next().filter(|_| is_server)?.split('%').next()?.parse::<IpAddr>().ok()?;
-        Some(SocketAddr::new(address, 53))
-    };
-    let mut servers: Vec<_> = text.lines().filter_map(address).take(MAX_SERVERS).collect();
+/// Returns the name servers, defaulting to localhost if there are none. Source: resolv.conf(5).
+pub(super) fn name_servers(settings: &Config) -> Vec<SocketAddr> {
+    // The zone of a link-local address is dropped.
+    let addresses = settings.nameservers.iter().take(MAX_SERVERS).map(Into::<IpAddr>::into);
+    let mut servers: Vec<_> = addresses.map(|address| SocketAddr::new(address, 53)).collect();
     if servers.is_empty() {
         servers.push(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 53));
     }
@@ -200,7 +197,10 @@ async fn query(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<DnsReco
             Ok(Ok(DnsResponse::Found(records))) => return Ok(records),
             Ok(Ok(DnsResponse::Missing)) => return Err(DnsError::Missing),
             Ok(Ok(DnsResponse::Truncated)) => DnsError::Other(format!("{server}: truncated response")),
-            Ok(Ok(DnsResponse::Refused(reason))) => DnsError::Other(format!("{server}: {reason}")),
+            Ok(Ok(DnsResponse::Failed(code @ RCODE::ServerFailure))) => {
+                DnsError::ServerFailure(format!("{server}: {code:?}"))
+            }
+            Ok(Ok(DnsResponse::Failed(code))) => DnsError::Other(format!("{server}: {code:?}")),
             Ok(Ok(DnsResponse::Mismatched)) => {
                 DnsError::Other(format!("{server}: response does not match the query"))
             }
@@ -261,7 +261,7 @@ enum DnsResponse {
     Found(DnsRecords),
     Missing,
     Truncated,
-    Refused(String),
+    Failed(RCODE),
     Mismatched,
 }
 
@@ -291,7 +291,7 @@ fn parse_response(response: &[u8], id: u16, name: &str, kind: TYPE) -> DnsRespon
             found => DnsResponse::Found(found),
         },
         RCODE::NameError => DnsResponse::Missing,
-        other => DnsResponse::Refused(format!("{other:?}")),
+        other => DnsResponse::Failed(other),
     }
 }
 
@@ -378,7 +378,7 @@ mod tests {
         assert_eq!(parse_response(&bytes, 8, "a.example", TYPE::A), DnsResponse::Mismatched);
         let mut refused = good.clone();
         *refused.rcode_mut() = RCODE::ServerFailure;
-        assert_eq!(parsed(&refused, "a.example", TYPE::A), DnsResponse::Refused("ServerFailure".into()));
+        assert_eq!(parsed(&refused, "a.example", TYPE::A), DnsResponse::Failed(RCODE::ServerFailure));
     }
 
     #[test]
@@ -422,6 +422,7 @@ mod tests {
     fn first_three_system_servers_are_used() {
         let text = "# none\nsearch a.b\nnameserver 10.0.0.1\nnameserver fe80::1%eth0\nnameserver x\n\
                     nameserver 10.0.0.2\nnameserver 10.0.0.3\n";
+        let name_servers = |text: &str| name_servers(&Config::parse_with_errors(text.as_bytes()).0);
         let expected = ["10.0.0.1:53", "[fe80::1]:53", "10.0.0.2:53"];
         assert_eq!(name_servers(text).iter().map(ToString::to_string).collect::<Vec<_>>(), expected);
         let localhost = ["127.0.0.1:53".parse().unwrap()];
@@ -508,6 +509,6 @@ mod tests {
         };
         let server = server(fails, |_| None).await;
         let result = addresses(&[server], "a.example", RESOLUTION_DELAY).await;
-        assert_eq!(result, Err(DnsError::Other(format!("{server}: ServerFailure"))));
+        assert_eq!(result, Err(DnsError::ServerFailure(format!("{server}: ServerFailure"))));
     }
 }

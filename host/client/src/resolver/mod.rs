@@ -160,7 +160,9 @@ fn with_fallback(
             // If the system has failed, the name may still be in the hosts file.
             (Err(error), Err(DnsError::Missing | DnsError::BadName)) => Err(error),
             (_, Err(DnsError::TimedOut)) => Err(ResolveError::Unknown("no name server responded".into())),
-            (_, Err(DnsError::Other(cause))) => Err(ResolveError::Unknown(cause)),
+            (_, Err(DnsError::ServerFailure(cause) | DnsError::Other(cause))) => {
+                Err(ResolveError::Unknown(cause))
+            }
         }
     })
 }

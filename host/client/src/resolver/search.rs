@@ -5,6 +5,7 @@
 //! address, believes the fastest name server, and trusts an NXDOMAIN for AAAA.
 
 use super::dns::{self, DnsError, RESOLUTION_DELAY};
+use resolv_conf::Config;
 use std::net::{IpAddr, SocketAddr};
 
 /// Asks the system's name servers in their order. Blocks until they have answered or timed out.
@@ -14,37 +15,39 @@ pub(super) fn find(name: &str) -> Result<Vec<IpAddr>, DnsError> {
 }
 
 /// Reports a name as missing only if the servers say so of every name that it may stand for.
-fn find_at(servers: &[SocketAddr], settings: &str, name: &str) -> Result<Vec<IpAddr>, DnsError> {
+///
+/// A search domain that times out or is refused ends the search in the domains: it may have the name, and in
+/// a later one the same name is another host.
+fn find_at(servers: &[SocketAddr], settings: &Config, name: &str) -> Result<Vec<IpAddr>, DnsError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| DnsError::Other(error.to_string()))?;
     let mut cause = DnsError::Missing;
-    for name in full_names(settings, name) {
-        match runtime.block_on(dns::addresses(servers, &name, RESOLUTION_DELAY)) {
+    let mut skips_domains = false;
+    for full_name in full_names(settings, name) {
+        let has_domain = full_name != name;
+        if has_domain && skips_domains {
+            continue;
+        }
+        match runtime.block_on(dns::addresses(servers, &full_name, RESOLUTION_DELAY)) {
             Ok(found) => return Ok(found.addresses),
             Err(DnsError::Missing | DnsError::BadName) => {}
-            Err(error) => cause = error,
+            Err(error @ DnsError::ServerFailure(_)) => cause = error,
+            Err(error @ (DnsError::TimedOut | DnsError::Other(_))) => {
+                skips_domains |= has_domain;
+                cause = error;
+            }
         }
     }
     Err(cause)
 }
 
 /// Returns the names that `name` may stand for, in order of preference. Source: resolv.conf(5).
-fn full_names(settings: &str, name: &str) -> Vec<String> {
-    let domains = settings.lines().rev().find_map(|line| {
-        let mut words = line.split_whitespace();
-        matches!(words.next(), Some("search" | "domain")).then_some(words)
-    });
-    let domains = domains.filter(|_| !name.ends_with('.')).into_iter().flatten();
+fn full_names(settings: &Config, name: &str) -> Vec<String> {
+    let domains = settings.get_last_search_or_domain().filter(|_| !name.ends_with('.'));
     let mut names: Vec<_> = domains.map(|domain| format!("{name}.{domain}")).collect();
-    names.insert(if name.matches('.').count() >= ndots(settings) { 0 } else { names.len() }, name.to_owned());
+    let is_tried_first = name.matches('.').count() >= settings.ndots as usize;
+    names.insert(if is_tried_first { 0 } else { names.len() }, name.to_owned());
     names
-}
-
-/// Returns the number of dots from which a name is first tried as it is. Source: resolv.conf(5).
-fn ndots(settings: &str) -> usize {
-    let lines = settings.lines().filter_map(|line| line.trim_start().strip_prefix("options"));
-    let options = lines.flat_map(str::split_whitespace);
-    options.rev().find_map(|option| option.strip_prefix("ndots:")?.parse().ok()).unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -56,8 +59,16 @@ mod tests {
 
     const SETTINGS: &str = "search ignored.test\nsearch first.test corp.test\n";
 
-    /// Starts a name server that has an A record for `known`, and fails for the zone `down.test`. It answers
-    /// NXDOMAIN to every other query.
+    fn find_at(servers: &[SocketAddr], settings: &str, name: &str) -> Result<Vec<IpAddr>, DnsError> {
+        super::find_at(servers, &Config::parse(settings).unwrap(), name)
+    }
+
+    fn full_names(settings: &str, name: &str) -> Vec<String> {
+        super::full_names(&Config::parse(settings).unwrap(), name)
+    }
+
+    /// Starts a name server that has an A record for `known`. It fails for the zone `down.test`, refuses
+    /// `refused.test`, ignores `silent.test`, and answers NXDOMAIN to every other query.
     fn name_server(known: &'static str) -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
@@ -71,6 +82,10 @@ mod tests {
                     reply.answers.push(ResourceRecord::new(question.qname, CLASS::IN, 5, data));
                 } else if question.qname.to_string().ends_with(".down.test") {
                     *reply.rcode_mut() = RCODE::ServerFailure;
+                } else if question.qname.to_string().ends_with(".refused.test") {
+                    *reply.rcode_mut() = RCODE::Refused;
+                } else if question.qname.to_string().ends_with(".silent.test") {
+                    continue;
                 } else {
                     *reply.rcode_mut() = RCODE::NameError;
                 }
@@ -95,8 +110,24 @@ mod tests {
     fn a_name_is_not_missing_while_a_search_domain_fails() {
         let servers = [name_server("db.prod.corp.test")];
         let find = |name| find_at(&servers, "search down.test corp.test", name);
-        assert!(matches!(find("kv.prod"), Err(DnsError::Other(_))));
+        assert!(matches!(find("kv.prod"), Err(DnsError::ServerFailure(_))));
         assert_eq!(find("db.prod"), Ok(vec![Ipv4Addr::LOCALHOST.into()]));
+    }
+
+    #[test]
+    fn later_search_domains_are_skipped_after_a_timeout_or_a_refusal() {
+        let servers = [name_server("db.prod.test")];
+        assert_eq!(find_at(&servers, "search silent.test prod.test", "db"), Err(DnsError::TimedOut));
+        let refused = DnsError::Other(format!("{}: Refused", servers[0]));
+        assert_eq!(find_at(&servers, "search refused.test prod.test", "db"), Err(refused));
+    }
+
+    #[test]
+    fn the_name_as_it_is_neither_ends_the_search_nor_is_skipped() {
+        let found = Ok(vec![Ipv4Addr::LOCALHOST.into()]);
+        assert_eq!(find_at(&[name_server("db")], "search refused.test", "db"), found);
+        let servers = [name_server("db.refused.test.corp.test")];
+        assert_eq!(find_at(&servers, "search corp.test", "db.refused.test"), found);
     }
 
     #[test]

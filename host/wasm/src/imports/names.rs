@@ -157,7 +157,7 @@ impl From<DnsError> for NameError {
             DnsError::Missing => Self::Missing,
             DnsError::TimedOut => Self::TimedOut,
             DnsError::BadName => Self::BadName,
-            DnsError::Other(text) => Self::Other(one_line(&text, 256)),
+            DnsError::ServerFailure(text) | DnsError::Other(text) => Self::Other(one_line(&text, 256)),
         }
     }
 }

@@ -64,7 +64,7 @@ pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<
         DnsError::Missing => FetchError::Unreachable,
         DnsError::TimedOut => FetchError::TimedOut,
         DnsError::BadName => FetchError::Other("the endpoint's URL has an invalid host name".into()),
-        DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
+        DnsError::ServerFailure(text) | DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
     };
     let servers = dns::servers(server).await.map_err(to_fetch_error)?;
     let found = dns::addresses(&servers, name, dns::RESOLUTION_DELAY).await;
