@@ -56,8 +56,8 @@ fn every_sample_dump_gives_the_expected_contents() {
         let namespace = if name == "navicat" { "0b1c2d3e-0000-4000-8000-00000000000a" } else { "" };
         for (variant, bytes) in variants {
             write(&node, "dump.sql", bytes);
-            // This sample has a stale MD5, which in UTF-16 looks like garbled text.
-            let flag = if (name, variant) == ("by-hand", "UTF-16") { " --allow-garbled" } else { "" };
+            // This sample has a stale MD5, which looks like garbled text.
+            let flag = if name == "by-hand" { " --allow-garbled" } else { "" };
             import(&node, 0, &format!("dump.sql --apply --allow-partial --on-conflict overwrite{flag}"));
             for (data_id, namespace) in [("shop.yml", ""), ("routes", namespace)] {
                 let query = format!("dataId={data_id}&group=DEFAULT_GROUP&tenant={namespace}");
@@ -103,7 +103,10 @@ fn garbled_text_stops_the_import_and_never_counts_as_verified() {
                 ('intact', 'G', 'a', '0cc175b9c0f1b6a831c399e269772661');\r\n";
     write(&node, "dump.sql", dump.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
     let output = import(&node, 1, "dump.sql --apply");
-    assert!(output.contains("line 2: the text is garbled") && output.contains("--result-file"), "{output}");
+    assert!(
+        output.contains("line 2: the text is probably garbled") && output.contains("--result-file"),
+        "{output}"
+    );
     assert_eq!(config_count(&node), 0);
 
     let output = import(&node, 0, "dump.sql --apply --allow-garbled");

@@ -23,7 +23,8 @@ DELIMITER ;
 
 fn read(file: &Path, bytes: &[u8]) -> Result<Vec<Record>, Error> {
     std::fs::write(file, bytes).expect("written");
-    let options = DumpOptions { time_zone: Some("+08:00".into()), ..DumpOptions::default() };
+    let options =
+        DumpOptions { time_zone: Some("+08:00".into()), allow_garbled: true, ..DumpOptions::default() };
     let dump = Dump::open(file, &options, &mut |_, _| {})?;
     let mut records = Vec::new();
     let mut sink = |record| {
@@ -42,7 +43,7 @@ fn a_mutated_dump_is_rejected_at_an_existing_line_or_read_completely() {
     paths.sort();
     let mut seeds: Vec<Vec<u8>> = paths.iter().map(|path| std::fs::read(path).expect("a sample")).collect();
     seeds.push(OTHER_STATEMENTS.into());
-    seeds.push(OTHER_STATEMENTS.encode_utf16().flat_map(u16::to_le_bytes).collect());
+    seeds.push(format!("\u{feff}{OTHER_STATEMENTS}").encode_utf16().flat_map(u16::to_le_bytes).collect());
     let file = NamedTempFile::new().expect("a file").into_temp_path();
     assert!(seeds.iter().all(|seed| read(&file, seed).is_ok()));
     for_each_input::<(u8, Vec<Mutation>)>(|(which, edits)| {

@@ -43,7 +43,7 @@ pub struct DumpOptions {
     pub time_zone: Option<String>,
     /// The default is to detect it.
     pub dialect: Option<Dialect>,
-    /// Accepts text that was evidently decoded with the wrong code page.
+    /// Accepts a dump in which no content with non-ASCII text matches its MD5.
     pub allow_garbled: bool,
     /// The database or schema with Nacos's tables. Without it, all of them must be in one.
     pub database: Option<String>,
@@ -84,12 +84,10 @@ impl Dump {
         let zone = Zone::new(options.time_zone.as_deref())?;
         let stamp = stamp(path)?;
         let database = options.database.as_deref().map(str::to_ascii_lowercase);
-        let mut is_utf16 = false;
         let scan = scan::detect(options.dialect, |dialect| {
             let mut progress = |done| progress(done, stamp.0);
             let input = input::open(path, &mut progress)?;
-            is_utf16 = input.is_utf16;
-            Ok(Scan::run(input.text, dialect, database.as_deref(), &zone))
+            Ok(Scan::run(input, dialect, database.as_deref(), &zone))
         })?;
         if scan.tables.is_empty() {
             let place =
@@ -100,7 +98,7 @@ impl Dump {
             )));
         }
         if !options.allow_garbled {
-            scan.encoding.check(is_utf16)?;
+            scan.encoding.check()?;
         }
         let index = Arc::new(Index::build(scan, &zone)?);
         Ok(Self { path: path.to_owned(), stamp, zone, database, index })
@@ -159,7 +157,7 @@ impl Dump {
         let mut versions = index.versions.iter().peekable();
         let mut skipped_history = index.history.rows;
         let mut progress = |_| {};
-        let mut lexer = Lexer::new(input::open(&self.path, &mut progress)?.text, index.dialect);
+        let mut lexer = Lexer::new(input::open(&self.path, &mut progress)?, index.dialect);
         parser::parse(&mut lexer, self.database.as_deref(), &mut |Event { number, line, table, change }| {
             let value = match (&change, table.position("content")) {
                 (Change::Insert(values, _), _) if table.name == schema::HISTORY.name => {

@@ -44,6 +44,9 @@ impl Lexer<'_> {
             _ if is_message => {
                 "the dump tool reported an error here, so rows may be missing; fix it and dump again"
             }
+            _ if text.contains('\0') => {
+                "the line has zero bytes; UTF-16 needs a byte order mark, or save it as UTF-8"
+            }
             _ if text == "go" || text.contains("[dbo]") => SQL_SERVER,
             _ => "not a supported SQL statement; if it is valid, load the file into a database and dump that",
         };

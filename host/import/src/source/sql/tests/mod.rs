@@ -105,12 +105,11 @@ fn every_sample_gives_the_expected_contents_however_it_was_saved() {
             format!("\u{feff}{text}").into_bytes(),
             lf.into_bytes(),
             utf16(&format!("\u{feff}{crlf}")),
-            utf16(&text),
             format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
             gzip(text.as_bytes()),
             crlf.into_bytes(),
         ];
-        // One sample has a stale MD5, which in UTF-16 looks like garbled text.
+        // One sample has a stale MD5, which looks like garbled text.
         let options = DumpOptions { allow_garbled: name == "by-hand", ..DumpOptions::default() };
         for (variant, bytes) in variants.iter().enumerate() {
             let records = read_with_options(bytes, &options, &Selection::default());
@@ -133,7 +132,10 @@ fn a_truncated_sample_never_gives_part_of_a_content() {
 
 #[test]
 fn oddities_of_the_samples_are_reported() {
-    let records = read(sample("by-hand.sql"));
+    let options =
+        DumpOptions { allow_garbled: true, time_zone: Some("+08:00".into()), ..DumpOptions::default() };
+    let records =
+        read_with_options(sample("by-hand.sql").as_bytes(), &options, &Selection::default()).unwrap();
     let mismatches = select!(records, Config).iter().filter(|config| config.version.has_wrong_md5).count();
     assert_eq!((mismatches, count(&records, NoticeKind::NullText)), (1, Some(1)));
     let config = select!(records, Config)[0];
@@ -174,17 +176,14 @@ fn text_that_was_decoded_with_a_code_page_is_refused() {
             md5(original)
         )
     };
-    for (garbled, page) in [("σ║ôσ¡ÿ", 437), ("Õ║ôÕ¡ÿ", 850), ("搴撳瓨", 936), ("åº“å\u{ad}˜", 1252)]
-    {
-        let dump = row("a", &format!("{garbled}\r\nb"), "库存\nb");
-        assert_fails(&dump, 2, &format!("code page {page}."));
-        assert_fails(utf16(&dump), 2, &format!("code page {page}."));
+    for garbled in ["σ║ôσ¡ÿ", "搴撳瓨", "搴?"] {
+        let dump = row("a", garbled, "库存") + &row("b", "plain", "plain");
+        assert_fails(&dump, 2, "probably garbled");
+        assert_fails(utf16(&format!("\u{feff}{dump}")), 2, "probably garbled");
     }
-    // A lost byte leaves no proof, and looks like an edit by hand.
-    let lossy = row("a", "搴?", "库") + &row("b", "edited", "plain");
-    assert_fails(utf16(&lossy), 2, "probably garbled");
-    assert_eq!(contents(&read(&lossy)).len(), 2);
-    assert_eq!(contents(&read(utf16(&(lossy + &row("c", "库", "库"))))).len(), 3);
+    // Beside a content that confirms the encoding, a mismatch is an edit by hand.
+    assert_eq!(contents(&read(row("a", "库存", "库") + &row("b", "库", "库"))).len(), 2);
+    assert_eq!(contents(&read(row("a", "edited", "plain"))).len(), 1);
 }
 
 #[test]
@@ -250,9 +249,9 @@ fn faults_name_their_line() {
         assert_fails(format!("{INSERT} (1, 'a', 'x');\n{second_line}"), 2, reason);
     }
     assert_fails([INSERT.as_bytes(), b"\n(1, 'a', '\xD5\xC5');"].concat(), 2, "not valid UTF-8");
-    assert_fails([utf16("\u{feff}\n\n"), vec![0, 0xdc, b';', 0]].concat(), 3, "invalid UTF-16");
     let packed = gzip(format!("{INSERT} (1, 'a', 'x');").as_bytes());
     assert_fails(&packed[..packed.len() - 4], 1, "truncated");
+    assert_fails(utf16(&format!("{INSERT} (1, 'a', 'x');")), 1, "needs a byte order mark");
     for (bytes, reason) in [(&b""[..], "none of Nacos's tables"), (b"PK\x03\x04", "zip archive")] {
         assert!(read_with(bytes, None, &Selection::default()).unwrap_err().to_string().contains(reason));
     }
@@ -380,7 +379,8 @@ fn contents_may_span_buffers() {
     let content = "😀'\\\n".repeat(100_000);
     let escaped = content.replace('\\', r"\\").replace('\'', "''");
     let dump = format!("INSERT INTO `config_info` (data_id, content) VALUES ('a', '{escaped}');");
-    assert!(contents(&read(&dump))["a"] == content && contents(&read(utf16(&dump)))["a"] == content);
+    let marked = utf16(&format!("\u{feff}{dump}"));
+    assert!(contents(&read(&dump))["a"] == content && contents(&read(marked))["a"] == content);
 }
 
 #[test]
