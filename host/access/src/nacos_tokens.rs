@@ -114,7 +114,7 @@ pub struct NacosTokens {
 
 impl NacosTokens {
     fn new(secret: &Secret, window: Duration) -> Result<Self, NacosTokenError> {
-        let text = secret.reveal().trim_start_matches('\u{feff}');
+        let text = secret.reveal();
         if is_published(text) {
             return Err(NacosTokenError::Published);
         }
@@ -292,7 +292,7 @@ mod tests {
         let built_in = format!("SecretKey{}", "0123456789".repeat(6));
         for sample in ["ThisIsMyCustomSecretKey012345678", &built_in, &format!("{built_in}abc")] {
             let encoded = BASE64.encode(sample);
-            let wrapped = format!("\u{feff}{}\r\n{}\r\n", &encoded[..10], &encoded[10..]);
+            let wrapped = format!("{}\r\n{}\r\n", &encoded[..10], &encoded[10..]);
             let unpadded = encoded.trim_end_matches('=');
             for form in [sample, &encoded, unpadded, &wrapped, &BASE64.encode(&encoded), &hex::encode(sample)]
             {

@@ -4,6 +4,7 @@
 use super::project::{self, MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
 use super::sources::{SourceDigests, record_build};
 use super::{Failure, debug_info, first_manifest, load_component, sdk_copy};
+use muster_base::text::read_text;
 use muster_command::{exit, print_line, runtime, warn};
 use muster_trust::{manifest_sections, named_digest, with_digest};
 use muster_wasm::ComponentInfo;
@@ -70,7 +71,7 @@ pub(super) fn build(root: &Path) -> Result<(PathBuf, ComponentInfo), Failure> {
     }
     let component = component_path(root)?;
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
-    let manifest = fs::read_to_string(&manifest_path)
+    let manifest = read_text(&manifest_path)
         .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
     // The inspection explains a malformed file.
     let stripped = debug_info::strip(&wasm).unwrap_or_else(|_| wasm.clone());

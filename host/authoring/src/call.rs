@@ -2,6 +2,7 @@
 
 use super::{Failure, backtrace, events, load_with_grants};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use muster_base::text::read_text;
 use muster_command::arguments::{PluginSettingsArgs, deadline, parse_host_port};
 use muster_command::exit;
 use muster_command::output::count;
@@ -297,7 +298,7 @@ impl PluginCallArgs {
                     .instances
                     .as_ref()
                     .ok_or_else(|| Failure::usage("a push filter needs --instances FILE"))?;
-                let text = std::fs::read_to_string(file)
+                let text = read_text(file)
                     .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
                 let list = super::list::read(&text)
                     .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;

@@ -1,6 +1,7 @@
 //! Events for trying an event hook.
 
 use super::Failure;
+use muster_base::text::read_text;
 use muster_core::Millis;
 use muster_core::events::EventKind;
 use muster_wasm::HookEvent;
@@ -33,8 +34,7 @@ pub(super) fn one_of_each_kind() -> Arc<[HookEvent]> {
 /// Reads a JSON array of events.
 pub(super) fn read(file: &Path) -> Result<Arc<[HookEvent]>, Failure> {
     let invalid = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
-    let events: Vec<HookEvent> =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| invalid(&error))?;
+    let text = read_text(file).map_err(|error| invalid(&error))?;
+    let events: Vec<HookEvent> = serde_json::from_str(&text).map_err(|error| invalid(&error))?;
     Ok(events.into())
 }

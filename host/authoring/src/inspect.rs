@@ -220,7 +220,7 @@ fn limits(manifest: &PluginManifest) -> Vec<String> {
     let set = limits.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     let line = |(key, value): (&String, &Value)| match value.as_u64() {
         Some(bytes) if matches!(key.as_str(), "memory" | "traffic" | "body") => {
-            format!("{key} = {}", muster_trust::format_size(bytes))
+            format!("{key} = {}", muster_base::units::size_literal(bytes))
         }
         _ => format!("{key} = {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
     };

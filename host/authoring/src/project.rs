@@ -2,6 +2,7 @@
 
 use super::Failure;
 use muster_base::secret::env_var;
+use muster_base::text::read_text;
 use muster_wasm::PluginManifest;
 use std::fs;
 use std::io;
@@ -44,7 +45,7 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
 /// Reads the project's manifest.
 pub(super) fn manifest(root: &Path) -> Result<PluginManifest, Failure> {
     let path = root.join(MANIFEST);
-    let text = fs::read_to_string(&path).map_err(|error| {
+    let text = read_text(&path).map_err(|error| {
         Failure::usage(format!(
             "{}: {error}; create a project with `muster plugin new NAME --kind …`",
             path.display()

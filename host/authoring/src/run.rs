@@ -4,6 +4,7 @@ use super::Failure;
 use super::backtrace;
 use super::call::{CallCommand, LoadedPlugin, PluginCallArgs, as_json, as_text, code, passed};
 use super::faults;
+use muster_base::text::read_text;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd, TraceInput};
@@ -198,6 +199,6 @@ fn read(file: &Path) -> Result<CallTrace, Failure> {
     if size > MAX_TRACE_BYTES as u64 {
         return Err(invalid(&format!("the trace exceeds the limit of {MAX_TRACE_BYTES} bytes")));
     }
-    let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
+    let text = read_text(file).map_err(|error| invalid(&error))?;
     CallTrace::parse(&text).map_err(|error| invalid(&error))
 }

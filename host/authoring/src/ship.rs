@@ -7,6 +7,7 @@ use crate::oci::{
 };
 use crate::project::remove_if_exists;
 use muster_base::secret::Secret;
+use muster_base::text::read_text;
 use muster_command::{exit, print_line, runtime};
 use muster_trust::{Package, PluginOrigin, TrustPolicy, TrustStatus};
 use muster_wasm::ComponentInfo;
@@ -87,7 +88,7 @@ struct RegistryAccessArgs {
 impl RegistryAccessArgs {
     fn registry(&self, reference: &OciReference) -> Result<RegistryClient, Failure> {
         let password = self.password_file.as_ref().map(|path| {
-            let text = fs::read_to_string(path);
+            let text = read_text(path);
             text.map_err(|error| Failure::usage(format!("--password-file {}: {error}", path.display())))
         });
         let credentials = match (self.user.clone(), password.transpose()?) {

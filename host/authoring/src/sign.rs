@@ -2,6 +2,7 @@
 
 use super::{Failure, PluginLocation, load_component, locate};
 use muster_base::atomic_file::{self, Fsync};
+use muster_base::text::read_text;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, print_line, runtime};
 use muster_settings::Settings;
@@ -170,7 +171,7 @@ pub(super) fn component_file(plugin: &str) -> Result<PathBuf, Failure> {
 }
 
 fn trust_key(text: &str) -> Result<TrustKey, Failure> {
-    let read = || std::fs::read_to_string(text).map_err(|error| Failure::usage(format!("{text}: {error}")));
+    let read = || read_text(text).map_err(|error| Failure::usage(format!("{text}: {error}")));
     let encoded = if text.starts_with("ed25519:") { text.to_owned() } else { read()? };
     encoded.parse().map_err(|error| Failure::usage(format!("{text}: {error}")))
 }

@@ -14,3 +14,4 @@ pub mod shell;
 pub mod status;
 pub mod tasks;
 pub mod text;
+pub mod units;

@@ -5,7 +5,6 @@ mod backup;
 mod check_config;
 mod config;
 mod documentation;
-mod durations;
 mod explain;
 mod health;
 mod help;

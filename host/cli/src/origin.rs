@@ -1,8 +1,8 @@
 //! Shows why an instance is listed, and for how much longer.
 
-use crate::durations::format_duration;
 use muster_api::naming::{InstanceOrigin, InstanceState, OriginKind};
 use muster_base::escape;
+use muster_base::units::format_duration;
 
 /// Returns the name of the registry from which an instance is copied.
 pub(crate) fn source(origin: Option<&InstanceOrigin>) -> Option<String> {

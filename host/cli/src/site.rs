@@ -1,6 +1,5 @@
 //! `muster site`: shows and tests the other sites to which callers fall back.
 
-use crate::durations::format_duration;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count, or_dash, rows};
 use crate::{Failure, exit, print_line, runtime, warn};
@@ -11,6 +10,7 @@ use muster_api::naming::format_address;
 use muster_api::sites::SiteStatus;
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
 use muster_base::escape;
+use muster_base::units::format_duration;
 use muster_core::ServiceKey;
 use muster_core::naming::ServiceState;
 use muster_core::sites::Listing;

@@ -12,7 +12,7 @@ use muster_api::members::{
 };
 use muster_api::reasons::ErrorReason;
 use muster_base::escape;
-use muster_server::format_size;
+use muster_base::units::format_size;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -264,7 +264,7 @@ mod tests {
             lines[3].starts_with("127.0.0.3:8848  UP     yes    follower  4     7    yes     60"),
             "{text}"
         );
-        assert!(lines[3].ends_with("1.5 MB  19.5 KB  muster-0.1.0"), "{text}");
+        assert!(lines[3].ends_with("1.5 MiB  19.5 KiB  muster-0.1.0"), "{text}");
         assert_eq!(lines[4..], ["", "The cluster is healthy."]);
     }
 

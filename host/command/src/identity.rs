@@ -6,7 +6,7 @@ use muster_api::signature::{API_KEY_PREFIX, CLI_KEY_FILE, CLI_KEY_PREFIX, Signed
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
-use muster_base::text::decode_bom;
+use muster_base::text::decode;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -172,8 +172,7 @@ fn first_line(mut input: impl BufRead) -> io::Result<String> {
         // In UTF-16 that byte is only half of a character.
         input.read_to_end(&mut bytes)?;
     }
-    let text = String::from_utf8(decode_bom(&bytes).into_owned()).map_err(io::Error::other)?;
-    Ok(text.lines().next().unwrap_or_default().to_owned())
+    Ok(decode(&bytes)?.lines().next().unwrap_or_default().to_owned())
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Decodes a file into the content of a configuration.
 
-use muster_base::text::decode_bom;
-
 /// A file is not in an encoding that can be recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -15,7 +13,7 @@ pub struct UnknownEncoding;
 /// Returns [`UnknownEncoding`] for anything else. Legacy encodings such as GBK are never guessed.
 pub fn decode(bytes: Vec<u8>) -> Result<String, UnknownEncoding> {
     let text = String::from_utf8(bytes)
-        .or_else(|error| String::from_utf8(decode_bom(error.as_bytes()).into_owned()))
+        .or_else(|error| muster_base::text::decode(error.as_bytes()))
         .map_err(|_| UnknownEncoding)?;
     // ASCII in UTF-32, or in UTF-16 without a mark, passes as valid text in which every other byte is zero.
     let zeros = text.bytes().filter(|byte| *byte == 0).count();

@@ -6,7 +6,7 @@ use crate::source::{Dialect, Dump, DumpOptions, Selection, ServerOptions};
 use http::Uri;
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
-use muster_base::text::decode_bom;
+use muster_base::text::read_text;
 use muster_command::node_api::NodeClient;
 use muster_command::output::OutputArgs;
 use muster_command::{Failure, identity};
@@ -87,7 +87,7 @@ pub struct ImportArgs {
     /// SQL dialect of a dump's backslash escapes: mysql or standard [default: detected]
     #[arg(long, value_name = "DIALECT", value_parser = dialect)]
     dialect: Option<Dialect>,
-    /// Import a dump although its text was evidently decoded with the wrong code page
+    /// Import a dump although no content with non-ASCII text matches its MD5
     #[arg(long)]
     allow_garbled: bool,
     /// Database or schema with Nacos's tables, if a dump has several
@@ -217,10 +217,8 @@ impl ImportArgs {
 
     fn source_password(&self, user: &str) -> Result<Secret, Failure> {
         if let Some(path) = &self.source_password_file {
-            let bytes = std::fs::read(path).map_err(Failure::file("read", path))?;
-            return Ok(Secret::new(
-                String::from_utf8_lossy(&decode_bom(&bytes)).trim_end_matches(['\r', '\n']),
-            ));
+            let text = read_text(path).map_err(Failure::file("read", path))?;
+            return Ok(Secret::new(text.trim_end_matches(['\r', '\n'])));
         }
         match env_var("MUSTER_SOURCE_PASSWORD").filter(|password| !password.is_empty()) {
             Some(password) => Ok(Secret::new(&password)),

@@ -4,7 +4,7 @@
 
 use arc_swap::ArcSwapOption;
 use muster_base::date::format_utc;
-use muster_base::text::decode_bom;
+use muster_base::text::decode_lossy;
 use muster_core::Millis;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -279,7 +279,7 @@ fn read(key: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
     let bytes = std::fs::read(path);
     let bytes =
         bytes.map_err(|source| TlsError::Unreadable { key: key.into(), path: path.into(), source })?;
-    Ok(decode_bom(&bytes).into_owned())
+    Ok(decode_lossy(&bytes).into_owned().into_bytes())
 }
 
 fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {

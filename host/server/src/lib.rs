@@ -10,4 +10,3 @@ mod survey;
 mod without_data;
 
 pub use http::ConsoleFiles;
-pub use survey::rules::format_size;

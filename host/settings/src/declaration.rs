@@ -127,7 +127,7 @@ pub fn read_script(path: &Path) -> io::Result<String> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, CheckerTooLarge));
     }
-    super::decode_text(&bytes)
+    muster_base::text::decode(&bytes)
 }
 
 /// Parses `HOST:PORT` or `[IPV6]:PORT`.

@@ -65,7 +65,6 @@ pub use values::parse_duration;
 
 use crate::trust::UnsignedPolicy;
 use muster_base::secret::SecretSource;
-use muster_base::text::decode_bom;
 use muster_core::cluster::PORT_OFFSET;
 use reader::{ReadDiagnostics, SectionReader};
 use std::collections::BTreeMap;
@@ -190,14 +189,8 @@ impl fmt::Display for SettingsProblems {
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte-order mark.
 fn read_text(path: &Path) -> Result<String, SettingsError> {
-    let text = std::fs::read(path).and_then(|bytes| decode_text(&bytes));
+    let text = muster_base::text::read_text(path);
     text.map_err(|source| SettingsError::Unreadable { path: path.to_owned(), source })
-}
-
-fn decode_text(bytes: &[u8]) -> std::io::Result<String> {
-    String::from_utf8(decode_bom(bytes).into_owned()).map_err(|_| {
-        std::io::Error::new(std::io::ErrorKind::InvalidData, "not valid UTF-8; save it as UTF-8")
-    })
 }
 
 /// Returns the settings file to use if no argument names one: `MUSTER_CONFIG`, or the system's if it exists.

@@ -2,7 +2,7 @@
 
 use arc_swap::ArcSwap;
 use muster_base::secret::{Secret, SecretSource, env_var};
-use muster_base::text::decode_bom;
+use muster_base::text::read_text;
 use muster_core::plugin::{Descriptor, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -304,9 +304,7 @@ fn load_secret(name: &str, source: &SecretSource) -> Result<Secret, SecretError>
 
 fn read_secret_file(name: &str, path: &Path) -> Result<Secret, SecretError> {
     let unreadable = |source| SecretError::File { name: name.to_owned(), path: path.to_owned(), source };
-    let bytes = std::fs::read(path).map_err(unreadable)?;
-    let text = String::from_utf8(decode_bom(&bytes).into_owned())
-        .map_err(|_| unreadable(io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8")))?;
+    let text = read_text(path).map_err(unreadable)?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
     Ok(Secret::new(line.strip_suffix('\r').unwrap_or(line)))
 }

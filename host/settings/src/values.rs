@@ -3,6 +3,7 @@
 use super::tree::SettingValue;
 use ipnet::IpNet;
 use muster_base::secret::Secret;
+use muster_base::units::{duration_literal, size_literal};
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
@@ -92,14 +93,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 impl Bounded for Duration {
     fn show(&self) -> String {
-        let millis = self.as_millis();
-        match millis {
-            0 => "0s".into(),
-            _ if millis.is_multiple_of(3_600_000) => format!("{}h", millis / 3_600_000),
-            _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
-            _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),
-            _ => format!("{millis}ms"),
-        }
+        duration_literal(*self)
     }
 }
 
@@ -128,13 +122,7 @@ impl FromSetting for ByteSize {
 
 impl Bounded for ByteSize {
     fn show(&self) -> String {
-        let mib = 1 << 20;
-        let kib = 1 << 10;
-        match self.0 {
-            bytes if bytes >= mib && bytes.is_multiple_of(mib) => format!("{}MiB", bytes / mib),
-            bytes if bytes >= kib && bytes.is_multiple_of(kib) => format!("{}KiB", bytes / kib),
-            bytes => format!("{bytes}B"),
-        }
+        size_literal(self.0)
     }
 }
 

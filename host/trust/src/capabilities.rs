@@ -2,6 +2,7 @@
 //!
 //! An operator must approve an upgrade that requests more, by the digest of the package they reviewed.
 
+use muster_base::units::size_literal;
 use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
 use muster_wasm::{
     ComponentInfo, FaultPolicy, HostRule, InstanceMode, InstancePolicy, ManifestGrants, ManifestLimits,
@@ -113,13 +114,6 @@ pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Capabi
     list.settings(&old.descriptor.settings, &new.descriptor.settings, &new.manifest.grants);
     list.0.sort_by_key(|difference| difference.change);
     list.0
-}
-
-/// Formats a limit in the largest unit that divides it.
-pub fn format_size(bytes: u64) -> String {
-    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
-    let unit = units.into_iter().find(|(shift, _)| bytes > 0 && bytes.trailing_zeros() >= *shift);
-    unit.map_or_else(|| format!("{bytes} bytes"), |(shift, unit)| format!("{} {unit}", bytes >> shift))
 }
 
 #[derive(Default)]
@@ -246,7 +240,7 @@ impl DifferenceList {
         let kind = new.plugin.kind;
         let ManifestLimits { memory, deadline, cpu, in_flight, connections, traffic, body: _ } = &new.limits;
         let before = &old.limits;
-        let bytes = |count: &u64| format_size(*count);
+        let bytes = |count: &u64| size_literal(*count);
         self.limit("limits.memory", &before.memory, memory, bytes);
         self.limit("limits.traffic", &before.traffic, traffic, bytes);
         self.limit("limits.body", &before.max_body(), &new.limits.max_body(), bytes);
@@ -483,7 +477,7 @@ mod tests {
                 "+ instances.mode = \"reuse\": state persists across calls",
                 "+ setting user: required",
                 "+ setting password: a secret",
-                "- limits.memory = 16 MiB, was 32 MiB",
+                "- limits.memory = 16MiB, was 32MiB",
                 "- limits.connections = 4, was 8",
                 "~ built for muster:plugin@0.1.1, was @0.1.0",
                 "~ imports wasi:clocks/wall-clock",

@@ -21,7 +21,6 @@ mod statement;
 
 pub use capabilities::{
     Capabilities, CapabilityChange, CapabilityDifference, NotApproved, check_upgrade, differences,
-    format_size,
 };
 pub use key::{KeyFileError, SigningKey};
 pub use manifest::{MAX_MANIFEST_BYTES, embedded_manifest, manifest_sections, named_digest, with_digest};

@@ -243,7 +243,7 @@ fn diff_shows_increased_grants_and_limits() {
     assert_eq!(code, Some(1), "{output}");
     for line in [
         "+ grants.wasi-sockets = true",
-        "+ limits.memory = 32 MiB, was 8 MiB",
+        "+ limits.memory = 32MiB, was 8MiB",
         "- limits.cpu = 10ms, was 50ms",
         "requests additional capabilities",
         "package    sha256:",
@@ -297,7 +297,7 @@ fn install_requires_a_trusted_signature_and_approval() {
     assert!(code == Some(1) && output.contains("it is not signed"), "{output}");
     sign("more.wasm");
     let (code, output) = install("more.wasm", None);
-    assert!(code == Some(1) && output.contains("limits.memory = 32 MiB, was 16 MiB"), "{output}");
+    assert!(code == Some(1) && output.contains("limits.memory = 32MiB, was 16MiB"), "{output}");
     let second = digest("more.wasm");
     assert!(output.contains(&format!("--approve {second}")), "{output}");
     let (code, output) = install("more.wasm", Some(&first));

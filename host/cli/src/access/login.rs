@@ -11,7 +11,7 @@ use muster_api::access::{
 };
 use muster_api::common::Verbatim;
 use muster_base::escape;
-use muster_base::text::decode_bom;
+use muster_base::text::read_text;
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -134,11 +134,10 @@ impl BootstrapArgs {
             Some(path) => path,
             None => bootstrap_token_path(&server).await?,
         };
-        let token = std::fs::read(&path).map_err(|error| {
+        let token = read_text(&path).map_err(|error| {
             let path = path.display();
             Failure::failed(format!("{path}: {error}; run this command as the user that runs the node"))
         })?;
-        let token = String::from_utf8_lossy(&decode_bom(&token)).into_owned();
         let secret = password(&format!("new password for {user}: "))?;
         let request = BootstrapAdministrator {
             bootstrap_token: Verbatim(token.trim().into()),

@@ -5,7 +5,6 @@ mod instance;
 mod subscriber;
 
 use crate::arguments::parse_host_port;
-use crate::durations::format_duration;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::scope::{ConfigKeyArgs, ServiceArgs};
@@ -16,6 +15,7 @@ use muster_api::configs::{ExplainConfig, ExplainListener};
 use muster_api::explain::{ExplainInstance, ExplainSubscriber};
 use muster_api::naming::{CheckSource, CheckSourceKind};
 use muster_base::clock::Clock;
+use muster_base::units::format_duration;
 use muster_command::service_client::ServiceClient;
 use serde_json::Value;
 

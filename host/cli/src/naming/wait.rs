@@ -2,12 +2,12 @@
 
 use super::instance_args::InstanceArgs;
 use crate::arguments::deadline;
-use crate::durations::format_duration;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line, warn};
 use muster_api::explain::{ExplainInstance, InstanceExplanation};
 use muster_api::naming::InstanceState;
 use muster_base::escape;
+use muster_base::units::format_duration;
 use muster_command::service_client::ServiceClient;
 use muster_core::check_state::CheckState;
 use muster_core::plugin::Outcome;

@@ -8,8 +8,6 @@ use futures_util::{FutureExt, stream};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use multer::Multipart;
-use muster_base::text::decode_bom;
-use std::borrow::Cow;
 use std::convert::Infallible;
 
 /// A parsed `Content-Type`.
@@ -56,8 +54,9 @@ impl<'h> ContentType<'h> {
     }
 
     /// Returns the body if it is a URL-encoded form, and an empty slice otherwise.
-    pub(crate) fn form(self, body: &[u8]) -> Cow<'_, [u8]> {
-        if self.is_form() { decode_bom(body) } else { Cow::Borrowed(&[]) }
+    pub(crate) fn form(self, body: &[u8]) -> &[u8] {
+        // As part of the first name, a byte order mark would silently drop a namespace or a beta rule.
+        if self.is_form() { body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body) } else { &[] }
     }
 
     /// Parses a `multipart/form-data` body, with one file if `accepts_file`. Other bodies yield no fields.

@@ -449,7 +449,7 @@ impl HttpFrontend {
         let form = kind.form(body);
         let input = kind.fields(body, route.family.accepts_file)?;
         let params =
-            parameters(head, kind, &form, Params::from_iter(input.fields), route.family.checks_charset)?;
+            parameters(head, kind, form, Params::from_iter(input.fields), route.family.checks_charset)?;
         let principal = match self.try_authorize(routed, (&params, body)) {
             Some(result) => result?,
             None => Box::pin(self.authorize(routed, (&params, body))).await?,

@@ -7,6 +7,7 @@
 use super::{Machine, Translation, parse_flag};
 use crate::nacos::is_spelling_of;
 use crate::tree::{self, InvalidSetting, SettingLocation, SettingValue};
+use muster_base::text::decode_lossy;
 use serde_json::Value;
 use std::io::ErrorKind;
 
@@ -35,7 +36,7 @@ pub(super) fn check(image: &mut Translation<'_>, machine: Option<&Machine<'_>>, 
     }
     for (machine, file) in machine.into_iter().flat_map(|machine| FILES.map(|file| (machine, file))) {
         match (machine.read_file)(file) {
-            Ok(bytes) if file_turns_on(image, &String::from_utf8_lossy(&bytes)) => {
+            Ok(bytes) if file_turns_on(image, &decode_lossy(&bytes)) => {
                 sources.push((None, format!("{file} turns on logins in Nacos")));
             }
             Ok(_) => {}
@@ -97,7 +98,7 @@ fn json_turns_on(image: &Translation<'_>, path: &str, json: &Value) -> bool {
 }
 
 fn file_turns_on(image: &Translation<'_>, text: &str) -> bool {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.lines().map(str::trim);
     let mut entries = lines
         .filter(|line| !line.starts_with(['#', '!']))
         .filter_map(|line| line.split_once(['=', ':', ' ', '\t']));

@@ -132,7 +132,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
     if body.len() > MAX_BODY_BYTES {
         return Err(too_large());
     }
-    let json: PutSeeds = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
+    let json: PutSeeds = serde_json::from_slice(body)
         .map_err(|error| ApiError::illegal(format!("the body must be JSON with the seeds: {error}")))?;
     let instances: usize = json.services.iter().map(|service| service.instances.len()).sum();
     if instances.max(json.services.len()) > MAX_ITEMS {

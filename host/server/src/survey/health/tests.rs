@@ -191,7 +191,7 @@ fn what_a_member_reports_is_a_problem_with_advice() {
             &["is stale and serves old data: because"],
         ),
         (json!({"disk": disk(None, 1 << 40)}), &["data-file-missing"]),
-        (json!({"disk": disk(Some(1), 1_024)}), &["1.0 KB left"]),
+        (json!({"disk": disk(Some(1), 1_024)}), &["1.0 KiB left"]),
         (json!({"quarantinedPlugins": ["HTTP"]}), &["has quarantined the plugin HTTP"]),
         (
             json!({"certificates": [{"port": "grpc", "notAfter": 0, "secondsLeft": 0}]}),

@@ -7,6 +7,7 @@ use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, St
 use muster_api::overview::ProblemCode as Code;
 use muster_api::reasons::ErrorReason;
 use muster_base::date::format_utc;
+use muster_base::units::format_size;
 use muster_cluster::ConnectFailure;
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
@@ -308,17 +309,4 @@ fn certificate(
     };
     let detail = format!("{subject} {verb} at {}", format_utc(Millis(*not_after), "%F %T UTC"));
     Some(Problem::of_member(code, name, format!("on {name}, {detail}"), advice).with_detail(Some(&detail)))
-}
-
-/// Formats a byte count for operators.
-pub fn format_size(bytes: u64) -> String {
-    let units = [(1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "KB")];
-    let unit = units.into_iter().find(|(unit, _)| bytes >= *unit);
-    unit.map_or_else(
-        || format!("{bytes} B"),
-        |(unit, name)| {
-            let tenths = bytes.saturating_mul(10) / unit;
-            format!("{}.{} {name}", tenths / 10, tenths % 10)
-        },
-    )
 }

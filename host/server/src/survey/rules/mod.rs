@@ -12,7 +12,6 @@ mod sites;
 
 pub(crate) use clients::{of_configs, of_service};
 pub(crate) use group::of_quorum;
-pub use member::format_size;
 pub(crate) use plugins::{of_plugins, of_rollouts};
 
 use super::cluster::ClusterSurvey;

@@ -2,6 +2,7 @@
 
 use super::TlsHandshake;
 use super::identity::is_rejection;
+use muster_base::units::format_duration;
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 use std::{fmt::Write as _, io};
 
@@ -76,12 +77,12 @@ impl TlsHandshake {
             CertificateError::ExpiredContext { time, not_after } => {
                 format!(
                     "the certificate expired {} ago",
-                    format_duration(time.as_secs().saturating_sub(not_after.as_secs()))
+                    format_duration(time.as_secs().saturating_sub(not_after.as_secs()).saturating_mul(1_000))
                 )
             }
             CertificateError::NotValidYetContext { time, not_before } => format!(
                 "the certificate is not valid for another {}; check this node's clock",
-                format_duration(not_before.as_secs().saturating_sub(time.as_secs()))
+                format_duration(not_before.as_secs().saturating_sub(time.as_secs()).saturating_mul(1_000))
             ),
             CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
                 "the certificate has no names (subjectAltName)".to_owned()
@@ -154,15 +155,6 @@ impl TlsHandshake {
 
     fn explain_alpn_mismatch(&self) -> String {
         format!("the server supports none of these protocols: {}", self.options.protocols.join(", "))
-    }
-}
-
-/// Formats a duration for display.
-fn format_duration(secs: u64) -> String {
-    match secs {
-        0..7_200 => format!("{} min", secs / 60),
-        7_200..172_800 => format!("{} h", secs / 3_600),
-        _ => format!("{} days", secs / 86_400),
     }
 }
 
