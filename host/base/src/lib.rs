@@ -14,4 +14,5 @@ pub mod shell;
 pub mod status;
 pub mod tasks;
 pub mod text;
+pub mod toml_hint;
 pub mod units;

@@ -1,5 +1,6 @@
 //! The settings as a tree that records the location of each value, with environment overrides.
 
+use muster_base::toml_hint;
 use muster_core::config::split_list;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -177,10 +178,16 @@ pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
         // The parser's errors have no kinds. Other spans are not quoted, because a value may be a secret.
         let duplicate =
             error.span().filter(|_| error.message() == "duplicate key").and_then(|span| text.get(span));
-        let message = match (duplicate, suggestion) {
-            (Some(key), _) => format!("not valid TOML: duplicate key `{key}`; merge it with the earlier one"),
-            (None, Some(suggestion)) => format!("not valid TOML: strings need quotes, write {suggestion}"),
-            (None, None) => format!("not valid TOML: {}", error.message()),
+        let space = error.span().and_then(|span| toml_hint::unusual_space(text, span.start));
+        let message = match (space, duplicate, suggestion) {
+            (Some(space), ..) => format!("not valid TOML: {space}"),
+            (None, Some(key), _) => {
+                format!("not valid TOML: duplicate key `{key}`; merge it with the earlier one")
+            }
+            (None, None, Some(suggestion)) => {
+                format!("not valid TOML: strings need quotes, write {suggestion}")
+            }
+            (None, None, None) => format!("not valid TOML: {}", error.message()),
         };
         InvalidSetting { location: line.map(SettingLocation::Line), key: String::new(), message }
     })?;

@@ -2,6 +2,7 @@
 
 use crate::LoadError;
 use crate::net::egress::HostRule;
+use muster_base::toml_hint;
 use muster_core::plugin::PluginKind;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::time::Duration;
@@ -221,7 +222,10 @@ impl PluginManifest {
     /// Returns [`LoadError::Manifest`], naming the key and line, for unknown keys, invalid units and values
     /// out of range.
     pub fn parse(text: &str) -> Result<Self, LoadError> {
-        let manifest: Self = toml::from_str(text).map_err(|error| LoadError::Manifest(error.to_string()))?;
+        let manifest: Self = toml::from_str(text).map_err(|error| {
+            let space = error.span().and_then(|span| toml_hint::unusual_space(text, span.start));
+            LoadError::Manifest(format!("{error}{}", space.unwrap_or_default()))
+        })?;
         manifest.validate().map_err(LoadError::Manifest)?;
         Ok(manifest)
     }
@@ -413,6 +417,7 @@ mod tests {
     fn invalid_units_and_limits_are_rejected() {
         for (valid, invalid, expected) in [
             ("\"32MiB\"", "\"32MB\"", "16MiB"),
+            ("in-flight = 64", "in-flight\u{a0}= 64", "no-break space (U+00A0)"),
             ("\"32MiB\"", "\"1GiB\"", "128MiB"),
             ("\"500ms\"", "\"500\"", "500ms"),
             ("\"50ms\"", "\"0ms\"", "500ms"),
