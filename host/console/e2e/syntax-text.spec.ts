@@ -4,7 +4,7 @@ import { CHINESE_SYNTAX_ERRORS } from '../src/api/syntaxText';
 import { expect, screenshot, test, unique } from './support/fixtures';
 import { ROOT } from './support/processes';
 
-const PARSERS = ['yaml/mod.rs', 'yaml/scanner.rs', 'json.rs', 'properties.rs'];
+const PARSERS = ['yaml/mod.rs', 'yaml/scanner.rs', 'json.rs', 'properties.rs', 'pitfalls.rs'];
 
 test('exactly the messages of the parsers have a translation', () => {
   const messages = PARSERS.flatMap((file) => {

@@ -26,7 +26,7 @@ impl fmt::Display for ContentSyntaxError {
     }
 }
 
-/// A syntax error at a byte offset. The message never quotes the content, which may hold secrets.
+/// A syntax error or a warning at a byte offset. The message never quotes the content, which may hold secrets.
 #[derive(Debug)]
 pub struct OffsetError {
     offset: usize,
@@ -41,10 +41,14 @@ pub type ParseResult<T = ()> = Result<T, OffsetError>;
 /// # Errors
 /// Always.
 pub fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> ParseResult<T> {
-    Err(OffsetError { offset, message: message.into() })
+    Err(OffsetError::new(offset, message))
 }
 
 impl OffsetError {
+    pub(crate) fn new(offset: usize, message: impl Into<Cow<'static, str>>) -> Self {
+        Self { offset, message: message.into() }
+    }
+
     /// Converts the offset in `text` to a line and a column. Lines end with LF, CR LF or CR.
     pub fn locate(self, text: &str) -> ContentSyntaxError {
         let mut line = 1;

@@ -15,6 +15,7 @@ mod json;
 mod merge;
 mod name;
 mod node;
+mod pitfalls;
 mod placeholders;
 mod profiles;
 mod properties;
@@ -69,12 +70,14 @@ impl Format {
     }
 }
 
-/// Checks the syntax. Aliases are not expanded.
+/// Checks the syntax, and returns the first warnings about text that is valid but probably a mistake.
+/// Aliases are not expanded.
 ///
 /// # Errors
 /// Returns the first error.
-pub fn check(format: Format, text: &str) -> ParseResult {
-    format.parse(text, &mut Tree::discarding())
+pub fn check(format: Format, text: &str) -> ParseResult<Vec<OffsetError>> {
+    let mut tree = Tree::discarding();
+    format.parse(text, &mut tree).map(|()| tree.warnings)
 }
 
 /// Returns the documents with their keys as written.

@@ -5,6 +5,7 @@
 
 use crate::error::{ParseResult, fail};
 use crate::escape::unescape;
+use crate::pitfalls;
 use crate::tree::{Kind, Tree};
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
@@ -36,6 +37,7 @@ pub(crate) fn parse(text: &str, tree: &mut Tree) -> ParseResult {
             continue;
         }
         let line = line.trim_end_matches(['\n', '\r']);
+        builder.tree.warn(offset, pitfalls::in_property_line(line, is_continuation));
         let continues = (line.len() - line.trim_end_matches('\\').len()) % 2 == 1;
         let content = &line[..line.len() - usize::from(continues)];
         escape = scan_escapes(content, offset, escape)?;

@@ -1,5 +1,10 @@
 //! The output of the parsers: items as they are written, in which an alias is only a reference.
 
+use crate::error::OffsetError;
+
+/// Maximum number of warnings. Locating each takes a pass over the content.
+const MAX_WARNINGS: usize = 5;
+
 /// Index of an [`Item`].
 pub(crate) type ItemId = usize;
 
@@ -26,11 +31,12 @@ pub(crate) struct Tree {
     is_building: bool,
     pub(crate) items: Vec<Item>,
     pub(crate) stack: Vec<ItemId>,
+    pub(crate) warnings: Vec<OffsetError>,
 }
 
 impl Tree {
     pub(crate) fn new() -> Self {
-        Self { is_building: true, items: Vec::new(), stack: Vec::new() }
+        Self { is_building: true, items: Vec::new(), stack: Vec::new(), warnings: Vec::new() }
     }
 
     /// Returns a tree that stays empty, for a syntax check.
@@ -50,6 +56,13 @@ impl Tree {
         if self.is_building {
             self.stack.push(self.items.len());
             self.items.push(Item { offset, kind: kind() });
+        }
+    }
+
+    /// Records `warning`, if there is one.
+    pub(crate) fn warn(&mut self, offset: usize, warning: Option<&'static str>) {
+        if let Some(message) = warning.filter(|_| self.warnings.len() < MAX_WARNINGS) {
+            self.warnings.push(OffsetError::new(offset, message));
         }
     }
 

@@ -18,7 +18,7 @@ mod xml;
 
 use muster_core::config::ConfigType;
 pub use muster_spring::ContentSyntaxError;
-use muster_spring::{Format, check};
+use muster_spring::Format;
 
 /// Returns the format in which clients parse a configuration: that of its extension, or else its type `kind`.
 pub fn format_of(data_id: &str, kind: ConfigType) -> ConfigType {
@@ -32,17 +32,26 @@ pub fn format_of(data_id: &str, kind: ConfigType) -> ConfigType {
     }
 }
 
-/// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.
-pub fn find_error(kind: ConfigType, text: &str) -> Option<ContentSyntaxError> {
+/// Parses `text` as `kind`. Returns warnings about valid text that probably loses a key or a value.
+///
+/// # Errors
+/// Returns the first error that would keep clients from parsing it.
+pub fn check(kind: ConfigType, text: &str) -> Result<Vec<ContentSyntaxError>, ContentSyntaxError> {
     let checked = match kind {
-        ConfigType::Json => check(Format::Json, text),
-        ConfigType::Yaml => check(Format::Yaml, text),
-        ConfigType::Properties => check(Format::Properties, text),
-        ConfigType::Xml => xml::check(text),
-        ConfigType::Toml => toml::check(text),
-        ConfigType::Text | ConfigType::Html | ConfigType::Unset => return None,
+        ConfigType::Json => muster_spring::check(Format::Json, text),
+        ConfigType::Yaml => muster_spring::check(Format::Yaml, text),
+        ConfigType::Properties => muster_spring::check(Format::Properties, text),
+        ConfigType::Xml => xml::check(text).map(|()| Vec::new()),
+        ConfigType::Toml => toml::check(text).map(|()| Vec::new()),
+        ConfigType::Text | ConfigType::Html | ConfigType::Unset => Ok(Vec::new()),
     };
-    checked.err().map(|error| error.locate(text))
+    let warnings = checked.map_err(|error| error.locate(text))?;
+    Ok(warnings.into_iter().map(|warning| warning.locate(text)).collect())
+}
+
+/// Returns the error of [`check`], if there is one.
+pub fn find_error(kind: ConfigType, text: &str) -> Option<ContentSyntaxError> {
+    check(kind, text).err()
 }
 
 #[cfg(test)]
@@ -70,6 +79,40 @@ mod tests {
                 |found: &ContentSyntaxError| found.line == *line && found.message.contains(fragment);
             assert!(found.as_ref().is_some_and(is_expected), "{text:?}: {found:?}");
         }
+    }
+
+    #[test]
+    fn valid_text_that_loses_a_key_or_a_value_gets_a_warning() {
+        use ConfigType::{Properties, Yaml};
+        for (kind, text, line, fragment) in [
+            (Yaml, "cache:\n\u{a0}\u{a0}ttl: 30\n", 2, "no-break"),
+            (Yaml, "cache:\n\u{3000}ttl: 30\n", 2, "full-width space"),
+            (Yaml, "cache:\n  ttl\u{a0}: 30\n", 2, "no-break"),
+            (Yaml, "cache:\n  ttl:\u{a0}30\n", 2, "no-break"),
+            (Yaml, "cache:\r\n  ttl\u{ff1a}30\r\n", 2, "colon is full-width"),
+            (Yaml, "cache:\n  ttl:30\n  size:9\nb: 1", 2, "a space after"),
+            (Yaml, "a: 1\n---\nserver.port:80", 3, "a space after"),
+            (Yaml, "\u{feff}port :80", 1, "a space after"),
+            (Properties, "a=1\n\u{a0}b=2", 2, "no-break"),
+            (Properties, "a\u{a0}= 1", 1, "no-break"),
+            (Properties, "hosts=a,\\\n  b,\\ \r\n  c", 2, "does not continue"),
+            (Properties, "logs = C:\\reports\\today", 1, "path"),
+        ] {
+            let found = check(kind, text).unwrap();
+            let is_expected = |one: &ContentSyntaxError| one.line == line && one.message.contains(fragment);
+            assert!(matches!(&found[..], [one] if is_expected(one)), "{text:?}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn usual_text_gets_no_warning() {
+        let yaml = "addr: db:3306\nhosts:\n  - db:3306\n  -\n    kv:6379\nurl:\n  jdbc:mysql://db/a\nhome:\n  \
+                    https://a.test\nat:\n  12:30\nquoted:\n  'a:b'\ntitle: a\u{a0}b\nnote:\n  \
+                    \u{6ce8}\u{ff1a}x\ntext: |\n  \u{a0}a:b\n";
+        assert_eq!(check(ConfigType::Yaml, yaml), Ok(Vec::new()));
+        let properties = "# C:\\temp \\ \na=D:\\\\temp\nb=D\\:\\\\temp\nc=x\\\\ \nd=Plan B:\\nrun\ne=1,\\\n  2\n\
+                          f=a\u{a0}b\n";
+        assert_eq!(check(ConfigType::Properties, properties), Ok(Vec::new()));
     }
 
     #[test]

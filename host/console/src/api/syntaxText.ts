@@ -51,4 +51,15 @@ const JSON_AND_PROPERTIES = {
     'Java 会把 BOM 当作第一个键的一部分；请保存为不带 BOM 的 UTF-8',
 };
 
-export const CHINESE_SYNTAX_ERRORS: Record<string, string> = { ...YAML, ...JSON_AND_PROPERTIES };
+const WARNINGS = {
+  'a no-break or full-width space is part of the key or value; use an ordinary space':
+    '不换行空格或全角空格会成为键或值的一部分；请使用普通空格',
+  "this is one text and no key, because its colon is full-width; write ': '":
+    "冒号是全角的，因此这里是一段文本而不是键；请写成 ': '",
+  "this is one text and no key; write a space after ':', or quote it":
+    "这里是一段文本而不是键；请在 ':' 后加一个空格，或加上引号",
+  'the value does not continue, because a space follows the backslash': '反斜杠后有空格，因此值不会延续到下一行',
+  'a backslash in a path starts an escape; write \\\\ or /': '路径中的反斜杠会被当作转义；请写成 \\\\ 或 /',
+};
+
+export const CHINESE_SYNTAX_ERRORS: Record<string, string> = { ...YAML, ...JSON_AND_PROPERTIES, ...WARNINGS };

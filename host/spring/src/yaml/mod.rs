@@ -10,6 +10,7 @@ mod text;
 
 use crate::MAX_TRACKED_NAMES;
 use crate::error::{ParseResult, fail};
+use crate::pitfalls;
 use crate::tree::{ItemId, Kind, Tree};
 use scanner::{Mark, Scanner, is_blank, is_break};
 use std::collections::{HashMap, HashSet};
@@ -148,8 +149,13 @@ impl<'a> YamlParser<'a> {
                 properties = Self::combine(properties, same_line, start)?;
                 continue;
             }
+            let rest = self.scanner.rest();
             let node = self.block_content(indent, same_line)?;
             if !self.scanner.is_at(":") || self.starts_line() {
+                // An item such as `- host:8080` is usual.
+                if may_open && after != BlockContext::Dash {
+                    self.tree.warn(start.offset, pitfalls::in_block_value(rest));
+                }
                 return Ok(self.finish(Self::combine(properties, same_line, start)?, node));
             }
             if !may_open || !self.is_at_colon_of(start) {
@@ -300,6 +306,7 @@ impl<'a> YamlParser<'a> {
             Some('@') => return self.fail("quote a value that starts with '@'; only Maven replaces @name@"),
             _ if self.starts_plain_scalar(is_in_flow) => {
                 let raw = self.scanner.plain_scalar(indent, is_in_flow);
+                self.tree.warn(start.offset, pitfalls::in_plain_scalar(raw));
                 self.tree.push(start.offset, || Kind::Literal(text::fold(raw, None)));
                 self.last_line = start.line + raw.matches(is_break).count();
                 return self.scanner.skip_to_token().map(|()| Summary::plain(raw));

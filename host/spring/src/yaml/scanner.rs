@@ -38,7 +38,7 @@ impl<'a> Scanner<'a> {
         Self { text, mark: Mark { offset: 0, line: 1, column: 1 } }
     }
 
-    fn rest(&self) -> &'a str {
+    pub(super) fn rest(&self) -> &'a str {
         &self.text[self.mark.offset..]
     }
 

@@ -13,6 +13,7 @@ export interface Problem {
 
 function describeFinding({ plugin, path, message, existing }: Schemas['ConfigFinding']): string {
   if (plugin === 'encryption') return secretText.plainText;
+  if (plugin === 'syntax') return syntaxText(message);
   return `${path && `${path}: `}${message} (${existing ? text.existingFinding(plugin) : plugin})`;
 }
 
