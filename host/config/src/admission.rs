@@ -1,12 +1,12 @@
 //! Decides whether a caller may make a change.
 //! Every write and every dry run asks here, so they cannot differ.
 
-use crate::change::{Author, Change, Edit};
-use crate::error::{PublishError, SecretError};
+use crate::change::{Author, Change, Edit, replaced_version};
+use crate::error::{PublishError, ReadError, SecretError};
 use crate::syntax::{self, ContentSyntaxError};
 use crate::validation::{Validation, ValidationContext};
 use crate::{ConfigService, version_of};
-use muster_api::configs::ConfigFinding;
+use muster_api::configs::{ConfigFinding, FindingSeverity};
 use muster_core::access::{Action, Principal};
 use muster_core::approval::ApprovalRequired;
 use muster_core::config::{
@@ -18,6 +18,9 @@ use std::sync::Arc;
 
 /// Larger content is parsed on a blocking thread.
 const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
+
+/// Takes the place of a plugin's name in the warnings of the parsers.
+const SYNTAX: &str = "syntax";
 
 /// The requested handling of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +72,8 @@ pub(crate) struct Verdict {
     pub(crate) kind: ConfigType,
     pub(crate) is_secret: bool,
     pub(crate) syntax_error: Option<ContentSyntaxError>,
+    /// The content that it replaces has no syntax error. Only in a dry run, or if the change `keeps_valid`.
+    pub(crate) breaks_syntax: bool,
     pub(crate) validation: Validation,
 }
 
@@ -188,6 +193,13 @@ impl ConfigService {
             }
             let mut verdict = self.check_edit(edit, caller, purpose, &mut progress).await?;
             self.check_content(edit, &context, run, &mut verdict).await?;
+            if change.keeps_valid || run != Run::Real {
+                verdict.breaks_syntax = Box::pin(self.breaks_syntax(edit, &verdict, run)).await?;
+            }
+            let is_refused = verdict.breaks_syntax && change.keeps_valid;
+            if let Some(syntax_error) = verdict.syntax_error.clone().filter(|_| is_refused) {
+                verdict.refuse(Err(PublishError::BreaksSyntax { kind: verdict.kind, syntax_error }));
+            }
             if run == Run::Real {
                 verdict.validation.log(&edit.key);
             }
@@ -392,13 +404,18 @@ impl ConfigService {
         let mode = self.rules().syntax.resolve(key);
         let kind = syntax::format_of(key.data_id(), metadata.kind.or_else(current_kind).unwrap_or_default());
         verdict.kind = kind;
+        let mut warnings = Vec::new();
         if metadata.encrypted_key.is_empty() && (mode != SyntaxCheck::Off || run != Run::Real) {
-            verdict.syntax_error = self.find_syntax_error(kind, content).await?;
+            match self.check_syntax(kind, content).await? {
+                Ok(found) => warnings = found,
+                Err(error) => verdict.syntax_error = Some(error),
+            }
         }
         if let Some(syntax_error) = verdict.syntax_error.clone().filter(|_| mode == SyntaxCheck::Reject) {
             verdict.refuse(Err(PublishError::Syntax { kind, syntax_error }));
         }
         verdict.validation = self.run_validators(key, content, metadata, context).await?;
+        verdict.validation.findings.extend(warnings.into_iter().map(syntax_finding));
         let refusing: Vec<_> =
             verdict.validation.findings.iter().filter(|one| one.refuses).cloned().collect();
         if !refusing.is_empty() {
@@ -407,20 +424,61 @@ impl ConfigService {
         Ok(())
     }
 
-    async fn find_syntax_error(
+    /// Returns whether `edit` gives a syntax error to clients whose content has none. The settings can exempt
+    /// a configuration.
+    async fn breaks_syntax(&self, edit: &Edit, verdict: &Verdict, run: Run) -> Result<bool, PublishError> {
+        let Edit { key, op, .. } = edit;
+        if verdict.syntax_error.is_none() || self.rules().syntax.resolve(key) == SyntaxCheck::Off {
+            return Ok(false);
+        }
+        if run == Run::Real {
+            // This member may lag behind the write that made the content valid.
+            self.read_barrier_before_write().await?;
+        }
+        let name = replaced_version(self.index.get(key).as_deref(), op);
+        let current = match self.version(key, &name).await {
+            // Clients cannot read it either.
+            Err(ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. }) => None,
+            found => found?,
+        };
+        let Some(current) = current else { return Ok(false) };
+        let Some(version) = current.version().filter(|version| version.encrypted_key.is_empty()) else {
+            return Ok(false);
+        };
+        let kind = match syntax::format_of(key.data_id(), version.kind) {
+            ConfigType::Text | ConfigType::Html | ConfigType::Unset => verdict.kind,
+            kind => kind,
+        };
+        Ok(self.check_syntax(kind, current.content()).await?.is_ok())
+    }
+
+    async fn check_syntax(
         &self,
         kind: ConfigType,
         content: &str,
-    ) -> Result<Option<ContentSyntaxError>, PublishError> {
+    ) -> Result<Result<Vec<ContentSyntaxError>, ContentSyntaxError>, PublishError> {
         if content.len() <= MAX_INLINE_CHECK_BYTES {
-            return Ok(syntax::find_error(kind, content));
+            return Ok(syntax::check(kind, content));
         }
         let permit = Arc::clone(&self.syntax_checks).acquire_owned().await.ok();
         let content = content.to_owned();
         let checked = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            syntax::find_error(kind, &content)
+            syntax::check(kind, &content)
         });
         checked.await.map_err(|_| PublishError::TaskFailed)
+    }
+}
+
+fn syntax_finding(warning: ContentSyntaxError) -> ConfigFinding {
+    ConfigFinding {
+        plugin: SYNTAX.into(),
+        severity: FindingSeverity::Warning,
+        path: String::new(),
+        line: u32::try_from(warning.line).ok(),
+        message: warning.message,
+        existing: false,
+        refuses: false,
+        is_hidden: false,
     }
 }

@@ -1,7 +1,7 @@
 //! A change of configurations as a value, which every route builds.
 
 use muster_core::access::Principal;
-use muster_core::config::{ConfigKey, ConfigOp, ExpectedVersion, GrayRule, Md5, PublishMetadata};
+use muster_core::config::{Config, ConfigKey, ConfigOp, ExpectedVersion, GrayRule, Md5, PublishMetadata};
 
 /// The author of a change.
 #[derive(Clone, Debug, Default)]
@@ -89,6 +89,17 @@ impl From<Publication> for Edit {
     }
 }
 
+/// Returns the gray name of the version that the clients which `op` affects get now.
+pub(crate) fn replaced_version(config: Option<&Config>, op: &ConfigOp) -> String {
+    let name = op.version();
+    let exists = config.is_some_and(|config| config.gray.contains_key(name.as_str()));
+    match op {
+        ConfigOp::Publish { .. } if !exists => String::new(),
+        ConfigOp::Promote { .. } => String::new(),
+        _ => name,
+    }
+}
+
 /// A list of edits.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
@@ -97,6 +108,8 @@ pub(crate) struct Change {
     pub(crate) comment: Option<Box<str>>,
     /// The ids of the proposals that end if it is proposed.
     pub(crate) replaces: Vec<Box<str>>,
+    /// Whether it is refused if it replaces a content that parses by one that does not.
+    pub(crate) keeps_valid: bool,
 }
 
 impl Change {

@@ -62,6 +62,18 @@ pub enum PublishError {
         /// The syntax error.
         syntax_error: ContentSyntaxError,
     },
+    /// The content has a syntax error and the current one has none, and the publisher asked to keep it then.
+    #[error(
+        "the content is not valid {}: {syntax_error}. It would replace a valid one, so nothing was changed: \
+         correct it, or pass --force (keepValid=false)",
+        kind.as_str()
+    )]
+    BreaksSyntax {
+        /// The expected type.
+        kind: ConfigType,
+        /// The syntax error.
+        syntax_error: ContentSyntaxError,
+    },
     /// A validator refuses the content.
     #[error("validation failed: {}", summarise_refusal(.0))]
     Validation(Vec<ConfigFinding>),
@@ -206,7 +218,7 @@ pub enum ReadError {
 impl From<&PublishError> for RefusalCause {
     fn from(error: &PublishError) -> Self {
         match error {
-            PublishError::Syntax { .. } => Self::Syntax,
+            PublishError::Syntax { .. } | PublishError::BreaksSyntax { .. } => Self::Syntax,
             PublishError::Validation(_) => Self::Findings,
             _ => Self::Other,
         }

@@ -319,14 +319,28 @@ impl ConfigIndex {
         self.configs.is_empty()
     }
 
-    /// Returns the number of configurations with a formal version, by namespace.
+    /// Returns the number of configurations by namespace, including those that have only gray versions.
     pub fn counts(&self) -> BTreeMap<String, usize> {
-        self.listings.iter().map(|listing| (listing.key().clone(), listing.len())).collect()
+        self.names.counts()
     }
 
-    /// Returns how many configurations with a formal version `namespace` has.
+    /// Returns the entry of [`ConfigIndex::counts`] for `namespace`.
     pub(crate) fn count_in(&self, namespace: &str) -> usize {
-        self.listings.get(namespace).map_or(0, |listing| listing.len())
+        self.names.count_in(namespace)
+    }
+
+    /// Like [`ConfigIndex::counts`] for one namespace, but counts only the keys that match.
+    pub fn count_matching(&self, namespace: &str, predicate: impl Fn(&ConfigKey) -> bool) -> usize {
+        self.names.matching(namespace, predicate).len()
+    }
+
+    /// Returns a configuration of `namespace` whose key matches, and that has only gray versions.
+    pub(crate) fn find_gray_only(
+        &self,
+        namespace: &str,
+        predicate: impl Fn(&ConfigKey) -> bool,
+    ) -> Option<ConfigKey> {
+        self.names.matching(namespace, predicate).into_iter().find(|key| !self.has_formal(key))
     }
 
     /// Returns the quota and the number of configurations of `scope`.

@@ -3,7 +3,7 @@
 use dashmap::DashMap;
 use muster_core::config::ConfigKey;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the sort key of a configuration in a list by name.
 pub(crate) fn name_order(key: &ConfigKey) -> (&str, &str, &str) {
@@ -37,6 +37,21 @@ impl NameIndex {
         } else {
             self.0.remove_if_mut(key.namespace(), |_, names| names.remove(&name) && names.is_empty());
         }
+    }
+
+    /// Returns the number of keys by namespace.
+    pub(crate) fn counts(&self) -> BTreeMap<String, usize> {
+        self.0.iter().map(|names| (names.key().clone(), names.len())).collect()
+    }
+
+    pub(crate) fn count_in(&self, namespace: &str) -> usize {
+        self.0.get(namespace).map_or(0, |names| names.len())
+    }
+
+    /// Returns the keys in `namespace` that match. Writes wait meanwhile, so `predicate` must be cheap.
+    pub(crate) fn matching(&self, namespace: &str, predicate: impl Fn(&ConfigKey) -> bool) -> Vec<ConfigKey> {
+        let Some(names) = self.0.get(namespace) else { return Vec::new() };
+        names.iter().map(|name| &name.0).filter(|key| predicate(key)).cloned().collect()
     }
 
     /// Returns the number of keys in `namespace` or in all namespaces, and the first `limit` of them.

@@ -24,7 +24,7 @@ impl ConfigService {
             return Ok(id);
         }
         let bytes = admitted.change().bytes();
-        let (Change { edits, comment, replaces }, verdicts) = admitted.into_parts();
+        let (Change { edits, comment, replaces, .. }, verdicts) = admitted.into_parts();
         let terms = EditTerms { comment, ..EditTerms::default() };
         let mut staged = Vec::new();
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
@@ -107,7 +107,7 @@ impl ConfigService {
             }
             edits.push(edit);
         }
-        (Change { edits, comment: proposal.comment.clone(), replaces: Vec::new() }, unreadable)
+        (Change { edits, comment: proposal.comment.clone(), ..Change::default() }, unreadable)
     }
 
     /// Returns the plain text of the base with the gray name `name`, if `proposal` has it.

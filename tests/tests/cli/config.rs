@@ -4,7 +4,7 @@ use super::DEADLINE;
 use muster_tests::node::binary;
 use muster_tests::process::Process;
 use muster_tests::wait::ensure;
-use muster_tests::{Node, Request, eventually};
+use muster_tests::{Config, Node, Request, eventually};
 use serde_json::Value;
 use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -239,9 +239,48 @@ fn search_diff_export_and_import() {
         !succeeded && output.contains("not allowed"),
         "a failed request must not count as empty content: {output}"
     );
+}
 
-    std::fs::write(path("broken"), "a: [").expect("written");
-    assert!(config_ok(&node, &["set", "app.yaml", &path("broken")]).contains("has a syntax error: line"));
+/// Runs `config set` with a file that has `content`.
+fn set(node: &Node, name: &str, content: &str, flags: &[&str]) -> (bool, String) {
+    let file = node.directory().join("content");
+    std::fs::write(&file, content).expect("written");
+    config(node, &[&["set", name, file.to_str().expect("a path")], flags].concat())
+}
+
+#[test]
+fn a_syntax_error_replaces_a_valid_content_only_by_force() {
+    let node = Node::with(Config::new().append("[[config.rule]]\ndata-id = 'template.*'\nsyntax = 'off'\n"));
+    let assert_set = |name, content, flags: &[&str], succeeds: bool, part: &str| {
+        let (succeeded, output) = set(&node, name, content, flags);
+        assert!(succeeded == succeeds && output.contains(part), "{name} {flags:?}: {output}");
+    };
+    let warning = "has a syntax error: line";
+    assert_set("a.yaml", "a: [", &[], true, warning);
+    assert_set("a.yaml", "b: [", &[], true, warning);
+    assert_set("a.yaml", "a: 1", &[], true, "Published");
+    for flags in [&[][..], &["--comment", "why"], &["--for-tag", "canary"], &["--type", "text"]] {
+        assert_set("a.yaml", "a: [", flags, false, "pass --force");
+    }
+    assert_eq!(config_ok(&node, &["get", "a.yaml"]).trim(), "a: 1");
+    assert_set("a.yaml", "a: [", &["--force"], true, warning);
+
+    assert_set("typed", "a: 1", &["--type", "yaml"], true, "Published");
+    assert_set("typed", "a: [", &[], false, "not valid yaml");
+    assert_set("typed", "{", &["--type", "json"], false, "not valid json");
+    let form = "dataId=typed&group=DEFAULT_GROUP&content=a:%20[";
+    node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(form)).is(200, "true");
+
+    assert_set("template.yaml", "a: 1", &[], true, "Published");
+    assert_set("template.yaml", "a: @a@", &[], true, "Published");
+}
+
+#[test]
+fn a_content_that_loses_a_key_is_published_with_a_warning() {
+    let node = Node::with(Config::new().text("config", "syntax", "refuse"));
+    let (succeeded, output) = set(&node, "a.yaml", "cache:\n\u{a0}\u{a0}ttl: 30\n", &[]);
+    assert!(succeeded && output.contains("line 2: a no-break or full-width space"), "{output}");
+    assert!(config_ok(&node, &["check", "a.yaml"]).contains("a.yaml:2: warning: a no-break"));
 }
 
 #[test]

@@ -112,6 +112,33 @@ fn an_export_applies_unchanged_and_an_edit_makes_one_record() {
 }
 
 #[test]
+fn a_syntax_error_replaces_a_valid_content_only_by_force() {
+    let node = Node::start();
+    let checkout = Checkout::new(&[("G/a.yaml", "a: 1"), ("G/template.yaml", "a: @a@")]);
+    checkout.apply(&node, &[], 0, &["2 changes made"]);
+    checkout.write("G/a.yaml", "a: [");
+    checkout.write("G/template.yaml", "a: @b@");
+    for args in [&["--dry-run"][..], &[]] {
+        checkout.apply(&node, args, 1, &["G/a.yaml:1:", "pass --force", "1 of 2 changes would be refused"]);
+    }
+    assert_eq!(state(&node, "G/a.yaml")["content"], "a: 1");
+    checkout.apply(&node, &["--force"], 0, &["2 changes made"]);
+}
+
+#[test]
+fn the_file_of_an_exported_secret_is_encrypted() {
+    let node = Node::with(with_keys(Config::new(), &[1]));
+    let listed = "metadata:\n- {dataId: db, group: G, secret: true}\n";
+    Checkout::new(&[("G/db", "password"), (".metadata.yml", listed)]).apply(
+        &node,
+        &[],
+        0,
+        &["1 change made"],
+    );
+    assert_eq!(state(&node, "G/db")["versions"][0]["secret"], true);
+}
+
+#[test]
 fn a_wrong_type_hides_no_syntax_error_and_correcting_it_is_a_change() {
     let mut node = Node::start();
     publish(&node.http(), "G/a.yaml", "a: [", "&type=text");

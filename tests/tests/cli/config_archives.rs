@@ -1,7 +1,9 @@
 //! `muster config import` and `export` never report partial work as success.
 
 use super::config::{config, config_ok};
-use muster_tests::{Config, Node};
+use muster_tests::encryption::with_keys;
+use muster_tests::{Config, Node, Request};
+use serde_json::{Value, json};
 use std::io::Write;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
@@ -73,4 +75,77 @@ fn an_export_counts_its_configurations_and_fails_without_any() {
     assert_fails(&node, &["export", path, "-g", "OTHER"], "Nothing was exported");
     assert!(!file.exists());
     assert!(config_ok(&node, &["export", path, "-g", "*"]).contains("2 configurations"));
+}
+
+fn publish(node: &Node, fields: &str) {
+    node.http()
+        .send(&Request::new("POST", "/nacos/v3/admin/cs/config").form(format!("groupName=G&{fields}")))
+        .data();
+}
+
+fn version(node: &Node, query: &str) -> Value {
+    node.get(format!("/nacos/v3/admin/muster/config?groupName=G&{query}")).data()["versions"][0].take()
+}
+
+#[test]
+fn beta_releases_are_named_by_an_export_and_keep_their_namespace() {
+    let node = Node::start();
+    publish(&node, "namespaceId=dev&dataId=only-beta&content=b&tag=canary");
+    let namespace = "/nacos/v3/admin/core/namespace?namespaceId=dev";
+    assert_eq!(node.get(namespace).data()["configCount"], 1);
+    node.delete(namespace).has(400, "1 configuration (G/only-beta has only a beta release)");
+
+    publish(&node, "namespaceId=dev&dataId=both&content=a");
+    publish(&node, "namespaceId=dev&dataId=both&content=b&tag=canary");
+    let archive = node.directory().join("export.zip");
+    let export =
+        |pattern| config_ok(&node, &["export", archive.to_str().expect("a path"), pattern, "-n", "dev"]);
+    let output = export("*");
+    for part in [
+        "Exported 1 configuration",
+        "not exported: 1 beta release of G/both",
+        "not exported: G/only-beta, which has only 1 beta release",
+    ] {
+        assert!(output.contains(part), "{output}");
+    }
+    assert!(!export("bo*").contains("only-beta"));
+}
+
+#[test]
+fn overwriting_changes_only_the_details_that_the_archive_has() {
+    let node = Node::start();
+    let details = |id: &str| {
+        let found = version(&node, &format!("dataId={id}"));
+        json!([found["description"], found["tags"], found["appName"]])
+    };
+    for id in ["bare", "listed"] {
+        publish(&node, &format!("dataId={id}&content=old&desc=d1&configTags=t1&appName=a1"));
+    }
+    let listed = b"metadata:\n- {dataId: bare, group: G}\n\
+                   - {dataId: listed, group: G, desc: d2, configTags: t2, appName: a2}\n";
+    let path = write_archive(&node, &[("G/bare", b"new"), ("G/listed", b"new"), (".metadata.yml", listed)]);
+    let preview = config_ok(&node, &["import", &path, "--policy", "overwrite", "--dry-run"]);
+    assert_eq!(
+        preview.lines().filter(|line| line.starts_with("G/")).collect::<Vec<_>>(),
+        [
+            r#"G/listed: changes the description from "d1" to "d2""#,
+            r#"G/listed: changes the tags from "t1" to "t2""#,
+            r#"G/listed: changes the application from "a1" to "a2""#,
+        ]
+    );
+    config_ok(&node, &["import", &path, "--policy", "overwrite"]);
+    assert_eq!(details("bare"), json!(["d1", ["t1"], "a1"]));
+    assert_eq!(details("listed"), json!(["d2", ["t2"], "a2"]));
+}
+
+#[test]
+fn an_exported_secret_is_encrypted_wherever_it_is_imported() {
+    let node = Node::with(with_keys(Config::new(), &[1]).set("config.encryption", "match", "['prod:*:*']"));
+    publish(&node, "namespaceId=prod&dataId=db&content=password");
+    let archive = node.directory().join("export.zip");
+    let archive = archive.to_str().expect("a path");
+    config_ok(&node, &["export", archive, "-n", "prod", "--secrets", "include"]);
+    config_ok(&node, &["import", archive]);
+    assert_eq!(version(&node, "dataId=db")["secret"], true);
+    assert_fails(&Node::start(), &["import", archive], "no key");
 }

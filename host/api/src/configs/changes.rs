@@ -129,6 +129,10 @@ types! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refusal_reason: Option<ErrorReason>,
         pub syntax_error: Option<ConfigSyntaxError>,
+        /// The content has a syntax error and `before` has none, and the settings do not exempt it.
+        /// Only in a check.
+        #[serde(default)]
+        pub breaks_syntax: bool,
         pub findings: Vec<ConfigFinding>,
         /// The validators that apply to the configuration but did not run.
         pub skipped: Vec<SkippedValidator>,

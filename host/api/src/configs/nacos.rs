@@ -47,6 +47,8 @@ types! {
         pub keep_notes: Option<bool>,
         /// Writes nothing, not even a history record, if the content and the metadata are stored already.
         pub skip_identical: Option<bool>,
+        /// Fails if the content has a syntax error, and the one that its clients get now has none.
+        pub keep_valid: Option<bool>,
         /// Fails if the version exists with another MD5. Send `0` to create only.
         pub cas_md5: Option<String>,
         /// Addresses separated by commas.

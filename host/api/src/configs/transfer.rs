@@ -23,6 +23,7 @@ types! {
 
     /// Import a ZIP archive, which is the field `file` of the body.
     ///
+    /// A configuration that is overwritten keeps the description, tags and application that the archive lacks.
     /// A rejected import has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
     pub struct ImportConfigs {
         /// The target. Default: `public`.
@@ -86,6 +87,16 @@ types! {
         /// The syntax error or the findings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub message: Option<String>,
+        /// In `overwriteData`: the details that change besides the content, if you may read them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub details: Vec<ImportedDetail>,
+    }
+
+    pub struct ImportedDetail {
+        /// `description`, `tags` or `application`.
+        pub field: String,
+        pub before: String,
+        pub after: String,
     }
 
     pub struct ImportedEntry {

@@ -1,14 +1,15 @@
 //! Export and import of configuration archives.
 
-use super::{ScopeArgs, read_bytes};
+use super::{ScopeArgs, list, read_bytes};
 use crate::node_api::{NodeClient, Received};
 use crate::node_error::RequestFailure;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line, warn};
-use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig};
+use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig, ImportedDetail};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::ConflictPolicy;
+use muster_core::config::WildcardPattern;
 use std::io::{BufReader, Write};
 use std::path::PathBuf;
 
@@ -58,8 +59,8 @@ pub(super) async fn export(
 ) -> Result<(), Failure> {
     let request = ExportConfigs {
         namespace_id: Some(scope.namespace.clone()),
-        group_name: scope.group,
-        data_id: Some(pattern),
+        group_name: scope.group.clone(),
+        data_id: Some(pattern.clone()),
         secrets,
         ..ExportConfigs::default()
     };
@@ -70,6 +71,9 @@ pub(super) async fn export(
     let count = archive::count(BufReader::new(output.as_file())).map_err(|error| {
         Failure::failed(format!("the archive is truncated ({error}): see the node's log"))
     })?;
+    if let Err(reason) = warn_of_betas(&scope, &pattern).await {
+        warn(format!("cannot tell whether beta releases are left out: {reason}"));
+    }
     if count == 0 {
         let id = &scope.namespace;
         return Err(Failure::failed(format!(
@@ -83,6 +87,23 @@ pub(super) async fn export(
         crate::output::count(count, "configuration"),
         file.display()
     ));
+    Ok(())
+}
+
+/// Names the beta releases among the selected configurations. An archive has no place for them.
+async fn warn_of_betas(scope: &ScopeArgs, pattern: &str) -> Result<(), Failure> {
+    let [group, name] = [scope.group.as_deref().unwrap_or_default(), pattern].map(WildcardPattern::wildcard);
+    for config in list::summaries(scope).await? {
+        if config.betas > 0 && group.matches(&config.group_name) && name.matches(&config.data_id) {
+            let name = printable(&format!("{}/{}", config.group_name, config.data_id));
+            let betas = crate::output::count(config.betas, "beta release");
+            warn(if config.beta_only {
+                format!("not exported: {name}, which has only {betas}")
+            } else {
+                format!("not exported: {betas} of {name}")
+            });
+        }
+    }
     Ok(())
 }
 
@@ -153,6 +174,11 @@ fn print_report(
         for (names, label) in lists {
             if !names.is_empty() {
                 print_line(&format!("{label}: {}", names.join(", ")));
+            }
+        }
+        for item in &report.overwrite_data {
+            for ImportedDetail { field, before, after } in &item.details {
+                print_line(&format!("{}: changes the {field} from {before:?} to {after:?}", name(item)));
             }
         }
         for entry in &report.unrecognized_data {

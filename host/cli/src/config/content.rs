@@ -50,6 +50,9 @@ pub(crate) struct ConfigSetArgs {
     /// Publish a beta release for clients with all of these connection labels, such as region=eu,zone=a
     #[arg(long, value_name = "LABELS", group = "whom", value_parser = non_blank)]
     for_labels: Option<String>,
+    /// Publish even if a content with a syntax error replaces a valid one
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     publish: PublishArgs,
 }
@@ -122,6 +125,7 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         kind: set.kind,
         desc: set.description,
         keep_notes: Some(true),
+        keep_valid: Some(!set.force),
         config_tags: set.tags,
         cas_md5: set.cas,
         beta_ips: set.for_ips,

@@ -8,9 +8,10 @@ use muster_api::Route;
 use muster_api::common::{ConfigParams, Page};
 use muster_api::configs::{
     ConfigBasicInfo, ConfigFilterParams, ConfigPublishType, ConfigRecord, ConfigRecordOperation,
-    ConfigSearchMode, ConfigTypeName, GetConfig, ListConfigRecords, ListConfigs, ListDeletedConfigs,
+    ConfigSearchMode, ConfigSummary, ConfigTypeName, FindConfigs, GetConfig, ListConfigRecords, ListConfigs,
+    ListDeletedConfigs,
 };
-use muster_core::config::WildcardPattern;
+use muster_core::config::{WildcardPattern, canonical_namespace};
 use serde_json::{Value, json};
 
 /// Requested page size. It is large because the node repeats the search for each page; the node may return
@@ -19,6 +20,8 @@ const PAGE_SIZE: usize = 25_000;
 
 /// The most that a node lists.
 const MAX_DELETED: usize = 100_000;
+/// The largest limit that [`FindConfigs`] takes.
+const MAX_SUMMARIES: usize = 100_000;
 
 /// Arguments of `config list`.
 #[derive(Debug, clap::Args)]
@@ -106,6 +109,18 @@ pub(super) async fn find_configs(
         ..ListConfigs::default()
     };
     fetch_all(&scope.server, request).await
+}
+
+/// Returns the list that tells which configurations are secrets or have beta releases.
+pub(super) async fn summaries(scope: &ScopeArgs) -> Result<Vec<ConfigSummary>, Failure> {
+    let namespace_id = Some(canonical_namespace(&scope.namespace).to_owned());
+    let filter = ConfigFilterParams { namespace_id, ..ConfigFilterParams::default() };
+    let catalog =
+        scope.server.call(&FindConfigs { filter, contents: false, limit: Some(MAX_SUMMARIES) }).await?.data;
+    if catalog.truncated {
+        warn(format!("only {MAX_SUMMARIES} configurations were checked for beta releases"));
+    }
+    Ok(catalog.items)
 }
 
 pub(super) async fn run(arguments: ListArgs) -> Result<(), Failure> {

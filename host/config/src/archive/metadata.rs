@@ -12,8 +12,11 @@ pub(super) type ArchiveMetadata = BTreeMap<(String, String), PublishMetadata>;
 /// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers
 /// every token, at about 100 bytes each, until it knows that they are not part of a key.
 const MAX_LOOKAHEAD: usize = 256 << 10;
+/// The field that marks the plain text of a secret, so that an import encrypts it again. Nacos ignores it.
+pub(super) const SECRET: &str = "secret";
 /// The fields of an item that are read.
-const FIELDS: [&str; 7] = ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey"];
+const FIELDS: [&str; 8] =
+    ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey", SECRET];
 /// The separators of legacy metadata, and their escapes in an application name.
 const LEGACY_ESCAPES: [(&str, &str); 4] = [("=", "%3D"), ("|", "%7C"), ("\r", "%0D"), ("\n", "%0A")];
 
@@ -95,6 +98,7 @@ fn parse_item(mut item: BTreeMap<String, String>) -> Option<((String, String), P
         tags: take("configTags").map(|tags| parse_tags(&tags)),
         description: take("desc").map(Into::into),
         encrypted_key: take("encryptedDataKey").unwrap_or_default().into(),
+        is_from_secret: take(SECRET).is_some_and(|text| !text.eq_ignore_ascii_case("false")),
         ..PublishMetadata::default()
     };
     Some((key, metadata))
@@ -118,12 +122,12 @@ pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<Strin
     lines.enumerate().map(pair).collect()
 }
 
-/// Returns a configuration's key in legacy metadata.
-pub(super) fn legacy_key(group: &str, data_id: &str) -> String {
+/// Returns the key of a configuration's `field` in legacy metadata.
+pub(super) fn legacy_key(group: &str, data_id: &str, field: &str) -> String {
     let data_id = data_id
         .rsplit_once('.')
         .map_or_else(|| data_id.to_owned(), |(name, extension)| format!("{name}~{extension}"));
-    format!("{group}.{data_id}.app")
+    format!("{group}.{data_id}.{field}")
 }
 
 /// Renders metadata that both [`read`] and Nacos can parse.
@@ -145,6 +149,7 @@ pub(super) fn render(items: &[ArchiveItem]) -> String {
             ("group", Some(group.as_str())),
             ("type", Some(kind.as_str())),
             ("encryptedDataKey", Some(&*metadata.encrypted_key)),
+            (SECRET, metadata.is_from_secret.then_some("true")),
         ];
         let fields =
             fields.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
@@ -171,12 +176,14 @@ fn quoted(value: &str) -> String {
     quoted
 }
 
-/// Renders metadata in the 1.x format. The result is empty if no item has an application.
+/// Renders metadata in the 1.x format. The result is empty if no item has an application or is a secret.
 pub(super) fn render_legacy(items: &[ArchiveItem]) -> String {
     let line = |item: &ArchiveItem| {
         let app = item.metadata.app.as_deref().filter(|app| !app.is_empty())?;
         let app = LEGACY_ESCAPES.iter().fold(app.to_owned(), |app, (raw, escaped)| app.replace(raw, escaped));
-        Some(format!("{}={app}\r\n", legacy_key(&item.group, &item.data_id)))
+        Some(format!("{}={app}\r\n", legacy_key(&item.group, &item.data_id, "app")))
     };
-    items.iter().filter_map(line).collect()
+    let secrets = items.iter().filter(|item| item.metadata.is_from_secret);
+    let marks = secrets.map(|item| format!("{}=true\r\n", legacy_key(&item.group, &item.data_id, SECRET)));
+    items.iter().filter_map(line).chain(marks).collect()
 }

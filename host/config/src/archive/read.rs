@@ -122,8 +122,9 @@ pub(super) fn item(
     let metadata = match listed {
         Some(listed) => listed.remove(&(group.to_owned(), data_id.to_owned())),
         None => {
-            let app = apps.get(&metadata::legacy_key(group, data_id)).map(|app| app.as_str().into());
-            Some(PublishMetadata { app, ..PublishMetadata::default() })
+            let app = apps.get(&metadata::legacy_key(group, data_id, "app")).map(|app| app.as_str().into());
+            let is_from_secret = apps.contains_key(&metadata::legacy_key(group, data_id, metadata::SECRET));
+            Some(PublishMetadata { app, is_from_secret, ..PublishMetadata::default() })
         }
     };
     let mut text = text?;

@@ -310,3 +310,13 @@ proptest! {
         let _ = read(archive.into());
     }
 }
+
+#[test]
+fn both_formats_mark_a_secret() {
+    let mut items = [item("G", "db.yaml", "a: 1"), item("G", "open.yaml", "a: 1")];
+    items[0].metadata.is_from_secret = true;
+    for format in [MetadataFormat::Current, MetadataFormat::Legacy] {
+        let found = read(export(format, &items)).unwrap().items;
+        assert_eq!(found.iter().map(|item| item.metadata.is_from_secret).collect::<Vec<_>>(), [true, false]);
+    }
+}

@@ -377,6 +377,7 @@ impl From<PublishError> for HandlerError {
             PublishError::Name(problem) => return problem.into(),
             PublishError::Invalid(invalid_config) => invalid(invalid_config.to_string()),
             PublishError::Syntax { .. }
+            | PublishError::BreaksSyntax { .. }
             | PublishError::Validation(_)
             | PublishError::ReadOnly(_)
             | PublishError::ApprovalRequired(_) => invalid(error.to_string()),

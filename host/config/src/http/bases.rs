@@ -28,7 +28,7 @@ pub(super) async fn describe(
     review: &mut EditReview,
 ) -> Result<(), ReadError> {
     let Some(base) = open(configs, proposal, edit) else { return Ok(()) };
-    let name = review::replaced_version(Some(&base), &edit.op);
+    let name = crate::change::replaced_version(Some(&base), &edit.op);
     let mut version = review::stored(Some(&base), &name);
     if let Some(version) = version.as_mut().filter(|_| !matches!(edit.op, ConfigOp::Annotate { .. })) {
         version.content = if_decrypted(configs.base_text(proposal, &edit.key, &name).await)?;

@@ -67,6 +67,7 @@ async fn admit(
         comment: comment.map(|text| check_comment("comment", text)).transpose()?,
         edits: edits.into_iter().map(|one| edit(call, namespace, one)).collect::<Result<_, _>>()?,
         replaces: replaces.into_iter().map(Into::into).collect(),
+        keeps_valid: false,
     };
     let author = common::author(call);
     let purpose = if propose { Purpose::Propose } else { Purpose::Apply };

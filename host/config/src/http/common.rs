@@ -80,8 +80,13 @@ pub(super) fn author(call: &Call<'_>) -> Author {
 
 /// Publishes the request's content, and reports any syntax error in a header of `response`.
 pub(super) async fn publish(call: &Call<'_>, response: HttpResponse) -> HttpResult {
-    let change = Edit::from(publication(call)?).into();
+    let change = Change { keeps_valid: keeps_valid(call)?, ..Edit::from(publication(call)?).into() };
     Ok(with_warning(response, apply_publish(call, change).await?))
+}
+
+/// Returns whether the publisher asks not to replace a content that parses by one that does not.
+pub(super) fn keeps_valid(call: &Call<'_>) -> Result<bool, ApiError> {
+    Ok(call.params.flag("keepValid", BoolSyntax::Strict)? == Some(true))
 }
 
 /// Applies a publish. With `skipIdentical=true`, one that changes nothing leaves no history record.

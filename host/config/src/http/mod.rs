@@ -219,9 +219,10 @@ impl From<PublishError> for ApiError {
             PublishError::Read(error) => error.into(),
             PublishError::Name(problem) => problem.into(),
             PublishError::Invalid(invalid) => Self::illegal(invalid.to_string()),
-            PublishError::Syntax { .. } | PublishError::Validation(_) | PublishError::ReadOnly(_) => {
-                Self::illegal(error.to_string())
-            }
+            PublishError::Syntax { .. }
+            | PublishError::BreaksSyntax { .. }
+            | PublishError::Validation(_)
+            | PublishError::ReadOnly(_) => Self::illegal(error.to_string()),
             PublishError::TaskFailed | PublishError::IncompleteUpload => Self::server_error(&error),
             PublishError::Quota(exceeded) => {
                 Self::bad_request(quota_error_code(&exceeded), exceeded.to_string())

@@ -243,10 +243,15 @@ async fn ensure_empty(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
     if contents.is_empty() {
         return Ok(());
     }
+    // Nacos's lists do not show it.
+    let unlisted = call.app.configs.index().find_gray_only(id, |key| call.may_read(key));
+    let unlisted =
+        unlisted.map(|key| format!(" ({}/{} has only a beta release)", key.group(), key.data_id()));
     let text = format!(
-        "namespace '{id}' still has {}: remove them first, or {FORCE_PARAMETER_HINT} to delete only its name \
-         and description",
-        contents.join(" and ")
+        "namespace '{id}' still has {}{}: remove them first, or {FORCE_PARAMETER_HINT} to delete only its \
+         name and description",
+        contents.join(" and "),
+        unlisted.unwrap_or_default()
     );
     Err(ApiError::bad_request(codes::ILLEGAL_STATE, text))
 }

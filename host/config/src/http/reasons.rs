@@ -13,11 +13,13 @@ impl HasReason for PublishError {
             Self::ChangeTooLarge => {
                 ErrorReason::ChangeTooLarge { edits: MAX_CHANGE_EDITS, bytes: MAX_CHANGE_BYTES }
             }
-            Self::Syntax { kind, syntax_error } => ErrorReason::InvalidSyntax {
-                format: kind.as_str().into(),
-                line: syntax_error.line,
-                column: syntax_error.column,
-            },
+            Self::Syntax { kind, syntax_error } | Self::BreaksSyntax { kind, syntax_error } => {
+                ErrorReason::InvalidSyntax {
+                    format: kind.as_str().into(),
+                    line: syntax_error.line,
+                    column: syntax_error.column,
+                }
+            }
             Self::Validation(_) => ErrorReason::ValidationFailed,
             Self::Conflict | Self::VersionConflict => ErrorReason::ConfigChanged,
             Self::ApprovalRequired(error) => ErrorReason::ApprovalRequired { role: error.approvers().into() },

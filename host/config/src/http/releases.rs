@@ -264,7 +264,7 @@ async fn review_of(
     for (Edit { key, op, .. }, edit) in change.edits.into_iter().zip(&mut edits) {
         let rules = configs.rules();
         edit.approvers = rules.approval.resolve(&key).map(|rule| rule.approvers.clone());
-        let replaced = review::replaced_version(configs.index().get(&key).as_deref(), &op);
+        let replaced = crate::change::replaced_version(configs.index().get(&key).as_deref(), &op);
         let content = match op {
             ConfigOp::Annotate { .. } => continue,
             ConfigOp::Publish { content, .. } => Some(content).filter(|content| !content.is_empty()),

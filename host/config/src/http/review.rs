@@ -2,7 +2,7 @@
 
 use super::Call;
 use crate::admission::Verdict;
-use crate::change::{Change, Edit};
+use crate::change::{Change, Edit, replaced_version};
 use crate::syntax::ContentSyntaxError;
 use crate::version_of;
 use muster_api::configs::{
@@ -46,17 +46,6 @@ pub(super) fn target(key: &ConfigKey, op: &ConfigOp) -> EditTarget {
         group_name: key.group().into(),
         data_id: key.data_id().into(),
         version: op.version(),
-    }
-}
-
-/// Returns the gray name of the version that the clients which `op` affects get now.
-pub(super) fn replaced_version(config: Option<&Config>, op: &ConfigOp) -> String {
-    let name = op.version();
-    let exists = config.is_some_and(|config| config.gray.contains_key(name.as_str()));
-    match op {
-        ConfigOp::Publish { .. } if !exists => String::new(),
-        ConfigOp::Promote { .. } => String::new(),
-        _ => name,
     }
 }
 
@@ -128,6 +117,7 @@ pub(super) fn edits(call: &Call<'_>, change: &Change, verdicts: &[Verdict]) -> V
             refusal_cause: verdict.refusal.as_ref().map(Into::into),
             refusal_reason: verdict.refusal.reason(),
             syntax_error: verdict.syntax_error.clone().map(syntax_error),
+            breaks_syntax: verdict.breaks_syntax,
             findings: verdict.validation.findings.clone(),
             skipped: verdict.validation.skipped.clone(),
             secret: verdict.is_secret,

@@ -44,7 +44,8 @@ pub(super) fn on_terms(call: &Call<'_>, edit: Edit) -> Result<Change, ApiError> 
         return Err(ApiError::illegal(format!("{name} is blank: send an MD5 or 'none', or omit it")));
     }
     let expected = conditions(&edit.op.version(), call.params.deserialize()?)?;
-    Ok(Change { comment: comment(call, "comment")?, ..Edit { expected, ..edit }.into() })
+    let keeps_valid = common::keeps_valid(call)?;
+    Ok(Change { comment: comment(call, "comment")?, keeps_valid, ..Edit { expected, ..edit }.into() })
 }
 
 /// Returns the conditions of an edit of `version`, which is empty for the formal one.

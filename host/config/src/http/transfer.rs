@@ -56,7 +56,12 @@ fn slot_for<'k>(
 }
 
 fn reported_config(key: &ConfigKey, message: Option<String>) -> ImportedConfig {
-    ImportedConfig { data_id: key.data_id().to_owned(), group: key.group().to_owned(), message }
+    ImportedConfig {
+        data_id: key.data_id().to_owned(),
+        group: key.group().to_owned(),
+        message,
+        details: Vec::new(),
+    }
 }
 
 fn reported_configs(keys: &[ConfigKey]) -> Vec<ImportedConfig> {
@@ -80,9 +85,13 @@ fn report_response(
     let planned = if destination.options.dry_run { summary.planned.as_slice() } else { &[] };
     let (overwritten, created): (Vec<_>, Vec<_>) =
         planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
+    let with_details = |key: &ConfigKey| {
+        let details = summary.details.get(key).filter(|_| call.may_read(key));
+        ImportedConfig { details: details.cloned().unwrap_or_default(), ..reported_config(key, None) }
+    };
     let report = ImportReport {
         create_data: reported_configs(&created),
-        overwrite_data: reported_configs(&overwritten),
+        overwrite_data: overwritten.iter().map(with_details).collect(),
         succ_count: summary.imported,
         proposal: summary.proposal.as_deref().map(Into::into),
         skip_count: Some(summary.skipped.len()),
@@ -238,7 +247,7 @@ async fn import_archive(call: &Call<'_>) -> Result<HttpResponse, ImportRejection
         }
         read => (read, None),
     };
-    let found = read.map_err(|error| {
+    let mut found = read.map_err(|error| {
         let code = match error {
             ArchiveError::Empty(_) => codes::DATA_EMPTY,
             ArchiveError::Metadata(..) => codes::METADATA_ILLEGAL,
@@ -248,6 +257,11 @@ async fn import_archive(call: &Call<'_>) -> Result<HttpResponse, ImportRejection
         };
         ImportRejection::Coded(code, error.to_string())
     })?;
+    // Many archives have no place for a description, so its absence removes none, as with tags.
+    for item in &mut found.items {
+        let key = ConfigKey::new(destination.namespace, &item.group, &item.data_id);
+        common::keep_notes(call, &key, None, &mut item.metadata);
+    }
     let summary = import_items(call, &destination, found.items).await?;
     Ok(report_response(call, &destination, IMPORTED, &summary, &found.unrecognised, &found.ignored)?)
 }

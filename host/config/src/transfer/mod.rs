@@ -7,7 +7,9 @@ use crate::error::summarise_findings;
 use crate::syntax::ContentSyntaxError;
 use crate::{ConfigService, PublishError, ReadError};
 use futures_util::future::join_all;
+use muster_api::configs::ImportedDetail;
 use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata};
+use std::collections::HashMap;
 use std::io::{self, Write};
 use tokio::runtime::Handle;
 
@@ -53,7 +55,7 @@ pub struct ImportOptions {
 }
 
 /// Result of an import.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ImportSummary {
     /// Number of published or proposed configurations.
     pub imported: usize,
@@ -61,6 +63,8 @@ pub struct ImportSummary {
     pub proposal: Option<Box<str>>,
     /// The configurations that passed validation and were to be published.
     pub planned: Vec<ConfigKey>,
+    /// The details of existing configurations that a dry run would change.
+    pub details: HashMap<ConfigKey, Vec<ImportedDetail>>,
     /// Configurations that were left unchanged or not processed.
     pub skipped: Vec<ConfigKey>,
     /// The conflicts that aborted the import.
@@ -153,6 +157,26 @@ fn metadata_of(version: &ConfigVersion) -> PublishMetadata {
     }
 }
 
+/// Returns what a publish with `metadata` changes in the description, the tags and the application.
+fn changed_details(current: &ConfigVersion, metadata: &PublishMetadata) -> Vec<ImportedDetail> {
+    let description = current.annotations.as_ref().and_then(|notes| notes.description.as_deref());
+    let tags = current.tags().join(",");
+    let new_tags = metadata.tags.as_ref().map(|tags| tags.join(","));
+    let fields = [
+        ("description", description.unwrap_or_default(), metadata.description.as_deref().unwrap_or_default()),
+        ("tags", tags.as_str(), new_tags.as_deref().unwrap_or(&tags)),
+        ("application", &*current.app, metadata.app.as_deref().unwrap_or(&current.app)),
+    ];
+    let changed = fields.into_iter().filter(|(_, before, after)| before != after);
+    changed
+        .map(|(field, before, after)| ImportedDetail {
+            field: field.into(),
+            before: before.into(),
+            after: after.into(),
+        })
+        .collect()
+}
+
 impl ConfigService {
     /// Checks all `items` as one change, then publishes them in `namespace`, in order, or proposes them.
     ///
@@ -177,6 +201,10 @@ impl ConfigService {
             } else if exists && policy == ConflictPolicy::Abort {
                 outcome.failed.push(key);
             } else {
+                let config = self.index().get(&key).filter(|_| dry_run);
+                if let Some(current) = config.as_ref().and_then(|config| config.formal.as_ref()) {
+                    outcome.details.insert(key.clone(), changed_details(current, &metadata));
+                }
                 edits.push(
                     Publication { key, content, metadata, gray: None, cas_md5: cas_md5.clone() }.into(),
                 );
@@ -184,7 +212,7 @@ impl ConfigService {
         }
         let total = edits.len();
         let purpose = if propose.is_some() { Purpose::Propose } else { Purpose::ApplyEach };
-        let change = Change { edits, comment: propose, replaces: Vec::new() };
+        let change = Change { edits, comment: propose, ..Change::default() };
         let admission = Box::pin(self.admit(change, author, purpose, Run::Real)).await?;
         report(&admission, purpose == Purpose::ApplyEach, &mut outcome)?;
         if purpose == Purpose::Propose && total > 0 {

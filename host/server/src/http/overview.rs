@@ -189,7 +189,7 @@ fn config_count(call: &Call<'_>, namespace: Option<&str>) -> usize {
         if call.may_read(ResourceRef::all_in(ResourceKind::Configs, &id)) {
             count
         } else {
-            index.find_keys(&id, usize::MAX, |key| call.may_read(key)).len()
+            index.count_matching(&id, |key| call.may_read(key))
         }
     });
     visible.sum()

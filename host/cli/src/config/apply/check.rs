@@ -98,19 +98,27 @@ fn lacks_data_key(change: &Change) -> bool {
 /// Prints the findings for a change, and returns whether it is refused. A dry run may be made by another
 /// account than the real one, so it only warns of a missing permission or approval.
 fn report(
-    ConfigApplyArgs { dry_run, propose, .. }: &ConfigApplyArgs,
+    ConfigApplyArgs { dry_run, propose, force, .. }: &ConfigApplyArgs,
     change: &Change,
     edit: &EditReview,
 ) -> bool {
     let place = change.file.as_ref().map_or_else(|| change.name(), |(path, _)| path.display().to_string());
     print_findings(&place, edit);
+    let breaks_syntax = edit.breaks_syntax && edit.refusal.is_none() && !force;
+    if breaks_syntax {
+        print_finding(
+            &place,
+            true,
+            "a syntax error would replace a valid content: correct it, or pass --force",
+        );
+    }
     let needs_approval = edit.approvers.is_some() && propose.is_none();
     if !edit.may_write && !dry_run {
         print_finding(change.name(), true, "you may not write it");
     } else if needs_approval {
         print_finding(change.name(), !dry_run, "a change needs approval: pass --propose NOTE");
     }
-    let is_invalid = lacks_data_key(change) || edit.refusal.is_some();
+    let is_invalid = lacks_data_key(change) || edit.refusal.is_some() || breaks_syntax;
     // A dry run judges only the content, so that it works with read permission.
     let is_forbidden = !dry_run && (needs_approval || !edit.may_write);
     is_invalid || is_forbidden

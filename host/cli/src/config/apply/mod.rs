@@ -35,6 +35,9 @@ pub(crate) struct ConfigApplyArgs {
     /// Exit with 1 if the plan has changes
     #[arg(long, requires = "dry_run")]
     exit_code: bool,
+    /// Apply even if a content with a syntax error replaces a valid one
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     prune: PruneArgs,
     /// Make the changes one proposal for approval, with this note
@@ -218,6 +221,11 @@ async fn send(
         (None, None) => write::remove(server, config, terms).await,
         (None, Some(_)) => {
             Err(Failure::failed("a deletion can be proposed only once every member is upgraded"))
+        }
+        // Only this route can mark a content as a secret.
+        (Some(_), None) if change.is_secret() => {
+            server.call(&SubmitChange(check::request(arguments, std::slice::from_ref(change)))).await?;
+            Ok(())
         }
         (Some(publish), None) => write::publish(server, publish, terms).await.map(drop),
         (Some(publish), Some(note)) => {

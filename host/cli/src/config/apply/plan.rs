@@ -1,18 +1,16 @@
 //! Compares the files of a directory with a namespace.
 
 use super::prune::PruneArgs;
+use crate::Failure;
 use crate::config::findings::{has_same_lines, print_finding};
 use crate::config::write::{ABSENT, formal, read_state};
 use crate::config::{ScopeArgs, list};
 use crate::output::{count, date};
-use crate::{Failure, warn};
 use muster_api::common::{ConfigParams, Verbatim};
-use muster_api::configs::{
-    ChangeEdit, ConfigFilterParams, ConfigState, ConfigSummary, EditAction, FindConfigs, PublishConfig,
-};
+use muster_api::configs::{ChangeEdit, ConfigState, ConfigSummary, EditAction, PublishConfig};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
 use muster_config::md5_of;
-use muster_core::config::{ConfigType, PublishMetadata, canonical_namespace};
+use muster_core::config::{ConfigType, PublishMetadata};
 use similar::TextDiff;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,8 +18,6 @@ use std::time::Duration;
 
 /// After this time, a difference is no longer the shortest one.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
-/// The largest limit that [`FindConfigs`] takes.
-const MAX_SUMMARIES: usize = 100_000;
 
 /// A configuration that differs from the directory.
 pub(super) struct Change {
@@ -53,7 +49,7 @@ pub(super) async fn plan(
         }
         stored.insert(key, item.md5);
     }
-    let summaries = summaries(scope).await?;
+    let summaries = list::summaries(scope).await?;
     let omitted = prune.candidates(&stored, &summaries, &files)?;
     let has_file =
         |one: &&ConfigSummary| files.items.contains_key(&(one.group_name.clone(), one.data_id.clone()));
@@ -85,7 +81,9 @@ pub(super) async fn plan(
             // An update changes only the content and a stated type.
             let encrypted_key = std::mem::take(&mut item.metadata.encrypted_key);
             let kind = new_type.or_else(|| ConfigType::from_name(&current.kind.0));
-            item.metadata = PublishMetadata { kind, encrypted_key, ..PublishMetadata::default() };
+            let is_from_secret = item.metadata.is_from_secret;
+            item.metadata =
+                PublishMetadata { kind, encrypted_key, is_from_secret, ..PublishMetadata::default() };
         }
         changes.push(Change { config, file, state, has_rules: false });
     }
@@ -98,18 +96,6 @@ pub(super) async fn plan(
         }
     }
     Ok(changes)
-}
-
-/// Returns the list that tells which configurations are secrets or have beta releases.
-async fn summaries(scope: &ScopeArgs) -> Result<Vec<ConfigSummary>, Failure> {
-    let namespace_id = Some(canonical_namespace(&scope.namespace).to_owned());
-    let filter = ConfigFilterParams { namespace_id, ..ConfigFilterParams::default() };
-    let catalog =
-        scope.server.call(&FindConfigs { filter, contents: false, limit: Some(MAX_SUMMARIES) }).await?.data;
-    if catalog.truncated {
-        warn(format!("only {MAX_SUMMARIES} configurations were checked for beta releases"));
-    }
-    Ok(catalog.items)
 }
 
 impl Change {
@@ -127,6 +113,11 @@ impl Change {
 
     pub(super) fn expected_md5(&self) -> String {
         formal(&self.state).map_or(ABSENT, |version| &version.md5).to_owned()
+    }
+
+    /// Returns whether the file was exported from a secret.
+    pub(super) fn is_secret(&self) -> bool {
+        self.file.as_ref().is_some_and(|(_, item)| item.metadata.is_from_secret)
     }
 
     /// Returns the MD5 of the file.
@@ -153,6 +144,7 @@ impl Change {
             description: metadata.description.as_deref().map(Into::into),
             tags: metadata.tags.as_ref().map(|tags| tags.iter().map(ToString::to_string).collect()),
             encrypted_data_key: Some(metadata.encrypted_key.to_string()),
+            secret: metadata.is_from_secret,
             ..edit
         }
     }
