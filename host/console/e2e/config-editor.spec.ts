@@ -156,4 +156,8 @@ test('a reader sees the content and the permission that editing needs', async ({
   await page.reload();
   await expect(editor(page)).toHaveAttribute('aria-readonly', 'true');
   await expect(button(page, 'Review and publish')).toHaveAttribute('title', /write .*config\/checkout.yaml/);
+
+  await page.goto('#/configs');
+  await button(page, 'Actions').click();
+  await expect(button(page, /^Export/)).toHaveText(`Export ${config.namespace}`);
 });

@@ -182,3 +182,44 @@ test('activity is filtered by object, user and time, and an entry links to its o
   await page.getByRole('link', { name: 'Open', exact: true }).click();
   await expect(editor(page)).toContainText('a: 1');
 });
+
+test('an export names the beta releases that it leaves out, and they keep their namespace', async ({ page }) => {
+  const { namespace } = await new Config(page, unique('betas'), 'only.yaml').publish('a: 1', { tag: 'canary' });
+  const dialog = page.getByRole('dialog');
+  await page.goto('#/namespaces');
+  await button(page, `Actions for ${namespace}`).click();
+  await button(page, 'Delete').click();
+  await expect(dialog).toContainText('It still has 1 configuration');
+  await button(dialog, 'Cancel').click();
+
+  const both = await new Config(page, namespace, 'both.yaml').publish('a: 1');
+  await both.publish('a: 2', { tag: 'canary' });
+  await page.goto(`#/configs?ns=${namespace}`);
+  await expect(row(page, '.yaml')).toHaveCount(2);
+  await page.getByRole('main').getByRole('button', { name: 'Actions', exact: true }).click();
+  await button(page, `Export ${namespace}`).click();
+  await expect(dialog.getByRole('listitem')).toHaveText([/both.yaml.*Without its betas/, /only.yaml.*left out/]);
+  await expectAccessible(page);
+  await Promise.all([page.waitForEvent('download'), confirm(page, 'Export without beta releases')]);
+});
+
+test('an import previews the details that it changes, and asks before it overwrites with an error', async ({
+  page,
+}) => {
+  const source = await new Config(page).publish('a: [', { appName: 'new-app' });
+  const target = await new Config(page).publish('a: 1', { appName: 'old-app', desc: 'Kept', configTags: 'kept' });
+  const dialog = page.getByRole('dialog');
+  await page.goto(`#/configs?ns=${source.namespace}`);
+  await page.getByRole('checkbox', { name: 'Select all' }).check();
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
+  await page.goto(`#/configs?ns=${target.namespace}`);
+  await button(page, 'Import').click();
+  await dialog.getByLabel('ZIP archive').setInputFiles(await download.path());
+  await dialog.getByLabel('If one exists already').selectOption('OVERWRITE');
+  await button(dialog, 'Preview').click();
+  await expect(dialog.getByRole('listitem')).toHaveText([/Syntax error/, /Application: old-app → new-app/]);
+  await expect(button(dialog, /^Publish/)).toBeDisabled();
+  await dialog.getByLabel('Continue despite the errors').check();
+  await confirm(page, 'Publish 1 configuration');
+  expect([await target.content(), await target.details()]).toEqual(['a: [', ['new-app', 'Kept', ['kept']]]);
+});

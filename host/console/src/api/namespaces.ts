@@ -64,13 +64,13 @@ export function useNamespacePermission(kind: 'services' | 'configs'): string | u
   return id && !mayActIn(session, 'read', kind, id) ? `read ${resourceName(kind, id)}` : undefined;
 }
 
-/** Returns the namespace for a new object: the selected one, else the remembered or first one that the user may write. */
+/** Returns the namespace to act in: the selected one, else the remembered or first one that the user may write, or read. */
 export function useDefaultNamespace(kind: 'services' | 'configs'): string {
   const session = useSession();
   const selected = useNamespace();
   const listed = [...useNamespaceNames().keys()];
   const remembered = listed.filter((id) => id === rememberedNamespace(session));
-  return (
-    selected ?? [...remembered, 'public', ...listed].find((id) => mayActIn(session, 'write', kind, id)) ?? 'public'
-  );
+  const first = (action: 'read' | 'write'): string | undefined =>
+    [...remembered, 'public', ...listed].find((id) => mayActIn(session, action, kind, id));
+  return selected ?? first('write') ?? first('read') ?? 'public';
 }

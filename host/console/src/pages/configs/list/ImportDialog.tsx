@@ -3,14 +3,15 @@ import { useState } from 'preact/hooks';
 import { ApiError, call, type Input, type Schemas } from '../../../api/client';
 import { useDefaultNamespace, useNamespaceName } from '../../../api/namespaces';
 import { Dialog } from '../../../ui/Dialog';
-import { Field, fieldText } from '../../../ui/Field';
+import { Checkbox, Field, fieldText } from '../../../ui/Field';
 import { NamespaceField } from '../../../ui/Namespace';
 import { Notice } from '../../../ui/Notice';
 import { toast } from '../../../ui/Toasts';
 import { showProposal } from '../change/change';
 import { CommentField } from '../DetailFields';
 import { proposalText } from '../proposalText';
-import { ImportReport } from './ImportReport';
+import { text } from '../text';
+import { ImportReport, overwritesWithErrors } from './ImportReport';
 import { listText } from './text';
 
 const ROUTE = '/v3/admin/cs/config/import';
@@ -48,6 +49,8 @@ export function ImportDialog({ onClose }: { onClose: () => void }): JSX.Element 
   const [last, setLast] = useState<Result & { edits: number }>();
   const shown = last?.edits === edits ? last : undefined;
   const plan = shown?.dryRun ? shown : undefined;
+  const [accepted, setAccepted] = useState<Result>();
+  const hasErrors = !!plan && overwritesWithErrors(plan.report);
 
   async function submit(form: FormData): Promise<'keep-open' | undefined> {
     const target = { namespaceId, policy: fieldText(form, 'policy') as Target['policy'] };
@@ -74,7 +77,7 @@ export function ImportDialog({ onClose }: { onClose: () => void }): JSX.Element 
       title={listText.importTitle}
       confirm={confirm}
       size="wide"
-      disabled={count === 0}
+      disabled={count === 0 || (hasErrors && accepted !== plan)}
       onSubmit={submit}
       onClose={onClose}
     >
@@ -88,6 +91,14 @@ export function ImportDialog({ onClose }: { onClose: () => void }): JSX.Element 
       {shown &&
         (plan ? <p>{listText.dryRun}</p> : <Notice tone="warning">{listText.differed(shown.report.succCount)}</Notice>)}
       {shown && <ImportReport report={shown.report} />}
+      {plan?.report.overwriteData && <small class="muted">{listText.detailsKept}</small>}
+      {hasErrors && (
+        <Checkbox
+          label={text.publishInvalid}
+          checked={accepted === plan}
+          onChange={(isChecked) => setAccepted(isChecked ? plan : undefined)}
+        />
+      )}
       {plan?.propose && <CommentField />}
     </Dialog>
   );

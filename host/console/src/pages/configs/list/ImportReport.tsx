@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../../api/client';
 import { dotted } from '../../../lib/format';
+import { label } from '../../../lib/i18n';
 import { Badge } from '../../../ui/Status';
 import type { Tone } from '../../../ui/tone';
 import { text } from '../text';
@@ -9,12 +10,27 @@ import { listText } from './text';
 /** Per outcome, so that a long list of new configurations hides no other. */
 const SHOWN = 200;
 
+const FIELDS = { description: text.description, tags: text.tags, application: text.application };
+
+function describeDetail({ field, before, after }: Schemas['ImportedDetail']): string {
+  return listText.detailChanges(label(FIELDS, field), before, after);
+}
+
 function names(configs: Schemas['ImportedConfig'][] = []): string[] {
-  return configs.map(({ dataId, group, message }) => dotted(dataId, group, message));
+  return configs.map(({ dataId, group, message, details = [] }) =>
+    dotted(dataId, group, message, ...details.map(describeDetail)),
+  );
 }
 
 function shorten(all: string[]): string[] {
   return all.length > SHOWN ? [...all.slice(0, SHOWN), text.more(all.length - SHOWN)] : all;
+}
+
+/** Returns whether a content with a syntax error would replace one that exists. */
+export function overwritesWithErrors({ syntaxData = [], overwriteData = [] }: Schemas['ImportReport']): boolean {
+  const name = ({ group, dataId }: Schemas['ImportedConfig']): string => `${group}/${dataId}`;
+  const overwritten = new Set(overwriteData.map(name));
+  return syntaxData.some((config) => overwritten.has(name(config)));
 }
 
 /** What an import will do, or has done. */

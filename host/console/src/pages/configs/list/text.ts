@@ -60,6 +60,16 @@ export const listText = {
     (max: number) => `Select at most ${max} configurations of one namespace, or export a whole namespace.`,
     (max) => `请在同一命名空间中最多选择 ${max} 个配置，或导出整个命名空间。`,
   ),
+  nothingToExport: tr('There is no configuration here that you may export.', '这里没有你可以导出的配置。'),
+  onlyBetas: tr(
+    'These configurations have only beta releases, which an archive cannot hold.',
+    '这些配置只有灰度版本，压缩包无法包含灰度版本。',
+  ),
+  betasTitle: tr('The export leaves out beta releases', '导出内容不包含灰度版本'),
+  betasLeftOut: tr('An archive has only the version for all clients.', '压缩包只包含面向全部客户端的正式版本。'),
+  leftOut: tr('Beta only: left out', '仅灰度：不导出'),
+  withoutBetas: tr('Without its betas', '不含灰度版本'),
+  exportWithoutBetas: tr('Export without beta releases', '导出正式版本'),
   deleteCount: tr(
     (count: number) => `Delete ${plural(count, 'configuration')}`,
     (count) => `删除 ${count} 个配置`,
@@ -124,6 +134,14 @@ export const listText = {
   differed: tr(
     (count: number) => `Published ${count}, which differs from the preview: the namespace changed meanwhile.`,
     (count) => `已发布 ${count} 个，与预览不同：命名空间在此期间发生了变化。`,
+  ),
+  detailsKept: tr(
+    'An overwritten configuration keeps its description, tags and application, unless the archive has others.',
+    '被覆盖的配置会保留其描述、标签和应用，除非压缩包中另有指定。',
+  ),
+  detailChanges: tr(
+    (field: string, before: string, after: string) => `${field}: ${before || 'none'} → ${after || 'none'}`,
+    (field, before, after) => `${field}：${before || '无'} → ${after || '无'}`,
   ),
   outcomes: {
     create: tr('Create', '新建'),
