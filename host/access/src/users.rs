@@ -77,6 +77,14 @@ pub enum AccessError {
     /// The role does not exist.
     #[error("role {0} not found!")]
     RoleNotFound(String),
+    /// The user or group has the role to assign.
+    #[error("user '{user}' already bound to the role '{role}'!")]
+    RoleAssigned {
+        /// The user or group.
+        user: String,
+        /// The role.
+        role: String,
+    },
     /// The API key to create exists.
     #[error("API key {0} already exists")]
     KeyExists(String),
@@ -103,6 +111,9 @@ impl HasReason for AccessError {
                 ErrorReason::UserNotFound { user: user.clone() }
             }
             Self::RoleNotFound(role) => ErrorReason::RoleNotFound { role: role.clone() },
+            Self::RoleAssigned { user, role } => {
+                ErrorReason::RoleAssigned { user: user.clone(), role: role.clone() }
+            }
             Self::KeyExists(name) => ErrorReason::ApiKeyExists { name: name.clone() },
             Self::Propose(error) => error.kind().reason()?,
             Self::InvalidGroup
@@ -459,9 +470,7 @@ impl AccessControl {
         };
         match self.propose(command).await? {
             AssignRoleOutcome::Missing => Err(AccessError::AssigneeNotFound(user.into())),
-            AssignRoleOutcome::Exists => {
-                Err(AccessError::Rejected(format!("user '{user}' already bound to the role '{role}'!")))
-            }
+            AssignRoleOutcome::Exists => Err(AccessError::RoleAssigned { user: user.into(), role }),
             AssignRoleOutcome::Done => Ok(()),
         }
     }

@@ -8,6 +8,7 @@ use muster_api::namespaces::{
     CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, Namespace, UpdateNamespace,
 };
 use muster_api::naming::ListCheckBindings;
+use muster_api::reasons::ErrorReason;
 use muster_api::views::ListServiceSummaries;
 use muster_command::namespaces::{describe_missing, select};
 use muster_core::config::canonical_namespace;
@@ -24,7 +25,8 @@ pub(crate) enum Command {
     },
     /// Create a namespace
     ///
-    /// Applications select it by its ID. Example: muster namespace create dev --name Development
+    /// Applications select it by its ID. If it exists, the command changes nothing, and fails only if the
+    /// given name or description differs. Example: muster namespace create dev --name Development
     Create {
         /// ID of the namespace, of letters, digits, - and _
         #[arg(value_name = "ID", value_parser = non_blank)]
@@ -108,8 +110,26 @@ async fn create(
         namespace_name: name.unwrap_or(id).to_owned(),
         namespace_desc: description.map(str::to_owned),
     };
-    server.call(&request).await?;
-    print_line(&format!("Created namespace {id}."));
+    let failure = match server.call(&request).await {
+        Ok(_) => {
+            print_line(&format!("Created namespace {id}."));
+            return Ok(());
+        }
+        Err(failure) if matches!(failure.error.reason(), Some(ErrorReason::NamespaceExists { .. })) => {
+            failure
+        }
+        Err(failure) => return Err(failure.into()),
+    };
+    let namespaces = server.call(&ListNamespaces {}).await?.data;
+    let existing = namespaces.into_iter().find(|one| one.id == id).ok_or(failure)?;
+    let is_as_asked = name.is_none_or(|name| name == existing.name)
+        && description.is_none_or(|description| description == existing.description);
+    if !is_as_asked {
+        return Err(Failure::failed(format!(
+            "namespace {id} already exists, with another name or description; use `muster namespace update`"
+        )));
+    }
+    print_line(&format!("Namespace {id} already exists."));
     Ok(())
 }
 

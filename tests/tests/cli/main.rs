@@ -27,6 +27,7 @@ mod output;
 mod packaging;
 mod plugin_watch;
 mod probe_run;
+mod provisioning;
 mod relaxed_names;
 mod reminders;
 mod roles;

@@ -12,10 +12,14 @@ use std::process::Command;
 fn namespaces_are_created_updated_and_deleted() {
     let node = Node::start();
     exits(&node, 0, "namespace create dev --name Development --description daily");
-    prints(&node, 1, "namespace create dev", "already exist");
+    prints(&node, 0, "namespace create dev", "already exists");
+    prints(&node, 1, "namespace create dev --name Other", "with another name or description");
+    prints(&node, 1, "namespace create dev --description other", "with another name or description");
     prints(&node, 2, "namespace update dev", "--name");
     exits(&node, 0, "namespace update Development --name Dev");
     exits(&node, 0, "service create web -n dev -m muster.keep=true");
+    prints(&node, 0, "service create web -n dev -m muster.keep=true", "already exists");
+    prints(&node, 1, "service create web -n dev -m team=a", "with other settings");
     prints(&node, 0, "namespace list", "dev Dev 0 daily");
     exits(&node, 0, "namespace update dev --description=");
     let listed = &json(&node, "namespace list")[1];

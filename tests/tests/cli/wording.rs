@@ -17,7 +17,10 @@ fn errors_have_only_the_cause_and_the_fix() {
             "service delete web",
             "service DEFAULT_GROUP@@web still has instances; deregister them first: see `muster instance list -n public web`",
         ),
-        ("service create web", "service DEFAULT_GROUP@@web already exists"),
+        (
+            "service create web --ephemeral",
+            "service DEFAULT_GROUP@@web already exists, for persistent instances",
+        ),
         (
             "instance register web 127.0.0.5:81 --ephemeral",
             "service DEFAULT_GROUP@@web is for persistent instances, so it takes no ephemeral ones",

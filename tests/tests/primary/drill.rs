@@ -30,7 +30,7 @@ pub(crate) fn create_service<D: Database>(node: &Node, servers: [&D; 2]) {
         // An election may interrupt a command, which an operator then repeats.
         eventually(DEADLINE, || {
             let (code, output) = muster(node, &line);
-            ensure(code == Some(0) || output.contains("already exists"), || format!("{line}: {output}"))
+            ensure(code == Some(0), || format!("{line}: {output}"))
         });
     }
 }

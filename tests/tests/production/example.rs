@@ -36,6 +36,18 @@ fn read(path: &Path) -> String {
     std::fs::read_to_string(path).expect("a readable file")
 }
 
+fn assert_provisioning_can_run_again(deployment: &Deployment) {
+    let state = || {
+        let keys = ["deploy.key", "prometheus.key"].map(|name| deployment.secret(name));
+        let list = ["config", "list", "-n", "prod", "-o", "json"];
+        (run(&mut deployment.cli(MEMBERS[0], &keys[0], &list), START_DEADLINE), keys)
+    };
+    let before = state();
+    std::fs::remove_file(deployment.path("provisioned")).expect("the mark of the first run");
+    run(deployment.script().arg("provision"), START_DEADLINE);
+    assert!(state() == before, "a key or a configuration has changed");
+}
+
 #[test]
 fn readme_and_manual_work_and_data_survives_a_clean_stop() {
     let deployment = Deployment::reserve();
@@ -49,6 +61,8 @@ fn readme_and_manual_work_and_data_survives_a_clean_stop() {
         pages.iter().flat_map(|page| sessions(page)).filter(|session| session.setup == "production");
     let output: String = on_production.map(|session| session.run_on(&deployment)).collect();
     assert!(output.contains("billing.yaml:2: error: db.pool-size"), "{output}");
+
+    assert_provisioning_can_run_again(&deployment);
 
     let ids = MEMBERS.iter().chain(&SERVERS).map(|part| read(&deployment.path(&format!("{part}.pid"))));
     let processes: Vec<_> = ids.map(|id| Path::new("/proc").join(id.trim())).collect();

@@ -91,6 +91,8 @@ pub enum ErrorReason {
     UserNotFound { user: String },
     /// The role does not exist.
     RoleNotFound { role: String },
+    /// The user or group already has the role.
+    RoleAssigned { user: String, role: String },
     /// An API key with this name already exists.
     ApiKeyExists { name: String },
 

@@ -1,10 +1,12 @@
 //! `muster access key`.
 
-use super::{removal, resources};
+use super::{key_file, removal, resources};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
 use crate::{Failure, eprint_line};
 use muster_api::access::{ApiKey, CreateKey, ListKeys};
+use muster_api::reasons::ErrorReason;
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -17,8 +19,9 @@ pub(crate) enum Command {
     },
     /// Create a key and print it; it is shown only once
     ///
-    /// Clients send it as a token: `Authorization: Bearer KEY`. Example: muster access key add exporter
-    /// --allow 'node/*=r'
+    /// Clients send it as a token: `Authorization: Bearer KEY`. In a script, use --out: the command can then
+    /// run again, and succeeds without a change if the key is as asked and the file has it. Example: muster
+    /// access key add exporter --allow 'node/*=r' --out exporter.key
     Add {
         /// Name of the key
         name: String,
@@ -28,6 +31,9 @@ pub(crate) enum Command {
         /// Number of days until the key expires
         #[arg(long, default_value_t = 365)]
         days: u32,
+        /// Write the key to this private file instead of printing it
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["output", "json"])]
+        out: Option<PathBuf>,
         #[command(flatten)]
         output: OutputArgs,
         #[command(flatten)]
@@ -46,13 +52,23 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Add { name, allow, days, server, output } => {
+            Self::Add { name, allow, days, out, server, output } => {
                 for item in allow.iter().flat_map(|list| list.split(',')) {
                     let resource = item.rsplit_once('=').map_or(item, |(resource, _)| resource);
                     resources::check_namespace(&server, resource).await?;
                 }
                 let request = CreateKey { permissions: allow.join(","), name, days: Some(days.into()) };
-                let created = server.call(&request).await?;
+                if let Some(path) = out {
+                    return key_file::ensure(&server, &request, &path).await;
+                }
+                // The caller expects a key on standard output, so an existing one is no success here.
+                let created =
+                    server.call(&request).await.map_err(|failure| match failure.error.reason() {
+                        Some(ErrorReason::ApiKeyExists { .. }) => Failure::failed(format!(
+                            "{failure}, and cannot be shown again; a script that may run again needs --out"
+                        )),
+                        _ => failure.into(),
+                    })?;
                 output.show(&created.json, &created.data.key)?;
                 eprint_line(&format!(
                     "Store this key securely: it cannot be shown again. It expires on {}.",

@@ -60,6 +60,15 @@ async fn lacks_administrator(server: &NodeClient, failure: &Failure) -> bool {
     !has_other_cause && send_login(server, &GetSession {}).await.is_ok_and(|session| session.setup_required)
 }
 
+/// Logs in without storing the token.
+pub(super) async fn try_password(
+    server: &NodeClient,
+    user: &str,
+    password: Verbatim,
+) -> Result<LoginToken, Failure> {
+    request_token(server, &LogIn { username: user.into(), password }).await
+}
+
 async fn request_token(server: &NodeClient, request: &LogIn) -> Result<LoginToken, Failure> {
     let token = send_login(server, request).await?;
     // With authentication disabled, a node accepts any password so that SDKs can connect.
@@ -130,6 +139,9 @@ pub(crate) struct BootstrapArgs {
 impl BootstrapArgs {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let Self { user, token_file, server } = self;
+        if !send_login(&server, &GetSession {}).await?.setup_required {
+            return confirm_administrator(&server, &user).await;
+        }
         let path = match token_file {
             Some(path) => path,
             None => bootstrap_token_path(&server).await?,
@@ -163,6 +175,23 @@ impl BootstrapArgs {
         }
         Ok(())
     }
+}
+
+/// Succeeds if the cluster already has the administrator that `bootstrap` would create.
+async fn confirm_administrator(server: &NodeClient, user: &str) -> Result<(), Failure> {
+    let login = async {
+        let secret = password(&format!("password for {user}: "))?;
+        try_password(server, user, Verbatim(secret.reveal().into())).await
+    };
+    let cause = match login.await {
+        Ok(token) if token.global_admin => {
+            print_line(&format!("{user} is already an administrator, and has this password."));
+            return Ok(());
+        }
+        Ok(_) => format!("{user} is not one"),
+        Err(failure) => format!("a login as {user} failed: {failure}"),
+    };
+    Err(Failure::failed(format!("this cluster already has an administrator, and {cause}")))
 }
 
 /// Asks the node for the path of its bootstrap token. Rejects any other file name.

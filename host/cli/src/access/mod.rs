@@ -4,6 +4,7 @@ mod audit;
 mod credentials;
 mod disconnect;
 mod key;
+mod key_file;
 pub(crate) mod lockouts;
 mod login;
 mod logins;
@@ -28,7 +29,8 @@ pub(super) enum Command {
     /// Create the first administrator, once per cluster
     ///
     /// Run this on a member's machine as the user that runs the node: it authenticates with a token file that
-    /// only that user can read. From another machine, copy that file and pass it with --token-file.
+    /// only that user can read. From another machine, copy that file and pass it with --token-file. If
+    /// there is an administrator, it changes nothing, and succeeds only if USER is one and has this password.
     #[command(alias = "first")]
     Bootstrap(login::BootstrapArgs),
     /// Show the current principal and whether it is an administrator; for OIDC and LDAP also its

@@ -7,6 +7,8 @@ use crate::{Failure, print_line, warn};
 use muster_api::access::{
     AssignRole, GrantPermission, ListPermissions, ListRoles, Permission, RolePermission,
 };
+use muster_api::reasons::ErrorReason;
+use muster_command::node_error::RequestFailure;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -94,9 +96,21 @@ impl PermissionArgs {
     }
 }
 
+/// Interprets the response to an assignment. One that exists is a success.
+pub(super) fn is_newly_assigned<T>(response: Result<T, RequestFailure>) -> Result<bool, Failure> {
+    match response {
+        Ok(_) => Ok(true),
+        Err(failure) if matches!(failure.error.reason(), Some(ErrorReason::RoleAssigned { .. })) => Ok(false),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
 async fn assign(RoleBindingArgs { role, user, server }: RoleBindingArgs) -> Result<(), Failure> {
-    server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
-    print_line(&format!("Assigned role {role} to {user}."));
+    if is_newly_assigned(server.call(&AssignRole { role: role.clone(), username: user.clone() }).await)? {
+        print_line(&format!("Assigned role {role} to {user}."));
+    } else {
+        print_line(&format!("{user} already has the role {role}."));
+    }
     match server.call(&ListPermissions { role: Some(role.trim().into()), page: SINGLE_PAGE }).await {
         Ok(listed) if listed.data.page_items.is_empty() => print_line("The role has no permissions yet."),
         Ok(listed) => {

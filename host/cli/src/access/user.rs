@@ -1,13 +1,13 @@
 //! `muster access user`.
 
-use super::{SINGLE_PAGE, credentials, removal};
+use super::{SINGLE_PAGE, credentials, login, removal, role};
 use crate::identity::password;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, print_line};
-use muster_api::Route;
 use muster_api::access::{CreateUser, ListRoles, ListUsers, PromoteUser, SetPassword};
 use muster_api::common::Verbatim;
+use muster_api::reasons::ErrorReason;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -21,6 +21,8 @@ pub(crate) enum Command {
         output: OutputArgs,
     },
     /// Create a user; prompts for the password or reads it from standard input
+    ///
+    /// If the user exists, it changes nothing, and succeeds only if the user has this password.
     Add(UserArgs),
     /// Remove a user, invalidating their tokens immediately
     Remove(UserArgs),
@@ -46,29 +48,19 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Add(user) => {
-                let password = user.new_password()?;
-                let name = &user.name;
-                let done = format!(
-                    "Created user {name}. Assign a role with `muster access role assign ROLE {name}`."
-                );
-                user.change(|username| CreateUser { username, password }, done).await
-            }
+            Self::Add(user) => user.add().await,
             Self::Password(user) => {
                 let new_password = user.new_password()?;
-                let done = format!("Set the password of {}. Logins with another one have ended.", user.name);
-                user.change(|username| SetPassword { username, new_password }, done).await?;
+                user.server.call(&SetPassword { username: user.name.clone(), new_password }).await?;
+                print_line(&format!(
+                    "Set the password of {}. Logins with another one have ended.",
+                    user.name
+                ));
                 credentials::warn_of_absent_members(&user.server).await;
                 Ok(())
             }
             Self::Remove(user) => removal::remove_user(&user.server, &user.name).await,
-            Self::Promote(user) => {
-                user.change(
-                    |username| PromoteUser { username },
-                    format!("Made {} an administrator.", user.name),
-                )
-                .await
-            }
+            Self::Promote(user) => user.promote().await,
             Self::Demote(user) => removal::demote(&user.server, &user.name).await,
         }
     }
@@ -79,9 +71,34 @@ impl UserArgs {
         Ok(Verbatim(password(&format!("new password for {}: ", self.name))?.reveal().into()))
     }
 
-    async fn change<R: Route>(&self, request: impl FnOnce(String) -> R, done: String) -> Result<(), Failure> {
-        self.server.call(&request(self.name.clone())).await?;
-        print_line(&done);
+    async fn add(&self) -> Result<(), Failure> {
+        let Self { name, server } = self;
+        let request = CreateUser { username: name.clone(), password: self.new_password()? };
+        match server.call(&request).await {
+            Ok(_) => print_line(&format!(
+                "Created user {name}. Assign a role with `muster access role assign ROLE {name}`."
+            )),
+            Err(failure) if matches!(failure.error.reason(), Some(ErrorReason::UserExists { .. })) => {
+                login::try_password(server, name, request.password).await.map_err(|cause| {
+                    Failure::failed(format!(
+                        "user {name} already exists, and a login with this password failed: {cause}\n\
+                         Nothing was changed. To set the password, use `muster access user password`."
+                    ))
+                })?;
+                print_line(&format!("User {name} already exists, and has this password."));
+            }
+            Err(failure) => return Err(failure.into()),
+        }
+        Ok(())
+    }
+
+    async fn promote(&self) -> Result<(), Failure> {
+        let Self { name, server } = self;
+        if role::is_newly_assigned(server.call(&PromoteUser { username: name.clone() }).await)? {
+            print_line(&format!("Made {name} an administrator."));
+        } else {
+            print_line(&format!("{name} is already an administrator."));
+        }
         Ok(())
     }
 }

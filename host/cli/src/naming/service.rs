@@ -10,6 +10,7 @@ use crate::scope::{ScopeArgs, ServiceArgs};
 use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::codes::SERVICE_DELETE_FAILURE;
 use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
+use muster_api::reasons::ErrorReason;
 use muster_command::arguments::pair;
 use muster_command::service_client::Request;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
@@ -39,7 +40,8 @@ pub(crate) enum Command {
     },
     /// Create a service
     ///
-    /// As in Nacos, a service that has no instances for a minute is removed.
+    /// As in Nacos, a service that has no instances for a minute is removed. If the service exists, the
+    /// command changes nothing, and fails only if it is not as the options say.
     Create {
         #[command(flatten)]
         service: ServiceArgs,
@@ -228,8 +230,26 @@ async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges
     let mut state = ServiceContents { ephemeral, ..ServiceContents::default() };
     changes.warn_of_unknown_keys();
     changes.apply(&mut state);
-    client.send(&Request::save_service(&state, false)).await?;
-    print_line(&format!("Created service {}.", client.label()));
+    let label = client.label();
+    let failure = match client.send(&Request::save_service(&state, false)).await {
+        Ok(()) => {
+            print_line(&format!("Created service {label}."));
+            return Ok(());
+        }
+        Err(failure) if matches!(failure.error.reason(), Some(ErrorReason::ServiceExists { .. })) => failure,
+        Err(failure) => return Err(failure.into()),
+    };
+    let Some(existing) = client.current_state().await? else { return Err(failure.into()) };
+    if existing.ephemeral != ephemeral {
+        let kind = if existing.ephemeral { "ephemeral" } else { "persistent" };
+        return Err(Failure::failed(format!("{failure}, for {kind} instances")));
+    }
+    let mut wanted = existing.clone();
+    changes.apply(&mut wanted);
+    if (&wanted.metadata, wanted.protect_threshold) != (&existing.metadata, existing.protect_threshold) {
+        return Err(Failure::failed(format!("{failure}, with other settings; use `muster service update`")));
+    }
+    print_line(&format!("Service {label} already exists."));
     Ok(())
 }
 

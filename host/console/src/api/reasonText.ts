@@ -104,6 +104,7 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'user-exists': [({ user }) => `用户 ${user} 已存在。`],
   'user-not-found': [({ user }) => `用户 ${user} 不存在。`],
   'role-not-found': [({ role }) => `角色 ${role} 不存在。`],
+  'role-assigned': [({ user, role }) => `${user} 已拥有角色 ${role}。`],
   'api-key-exists': [({ name }) => `API 密钥 ${name} 已存在。`],
 
   'namespace-exists': [({ namespace }) => `命名空间 ${namespace} 已存在。`],
