@@ -158,6 +158,18 @@ pub enum SecretError {
         /// The members without it.
         members: Vec<String>,
     },
+    /// Other members would go on encrypting with another key.
+    #[error(
+        "the key {fingerprint} is not the first on {}: give all members config.encryption.keys in the same \
+         order, and send SIGHUP",
+        members.join(", ")
+    )]
+    KeyNotFirst {
+        /// This node's first key.
+        fingerprint: Box<str>,
+        /// The members that list another key first.
+        members: Vec<String>,
+    },
     /// A member did not report its keys.
     #[error("cannot tell whether {member} has the key ({reason}): start or remove that member first")]
     KeysUnknown {

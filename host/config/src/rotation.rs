@@ -114,9 +114,11 @@ impl ConfigService {
             let mut lacked_by = members_without(&responses, fingerprint);
             lacked_by.extend(others.contains(fingerprint).then(|| address.clone().unwrap_or_default()));
             lacked_by.sort();
+            let first_on = responses.value.iter().filter(|one| one.value.first() == Some(fingerprint));
             KeyUsage {
                 fingerprint: fingerprint.clone(),
                 first: own.first() == Some(fingerprint),
+                first_on: first_on.map(|one| one.member.clone()).collect(),
                 lacked_by,
                 contents: counts.0.get(&Some(fingerprint.as_str().into())).copied().unwrap_or_default(),
             }
@@ -164,6 +166,11 @@ impl ConfigService {
         let members = members_without(&responses, &key);
         if !members.is_empty() {
             return Err(SecretError::KeyNotShared { fingerprint: key.into(), members }.into());
+        }
+        let differing = responses.value.iter().filter(|one| one.value.first() != Some(&key));
+        let members: Vec<_> = differing.map(|one| one.member.clone()).collect();
+        if !members.is_empty() {
+            return Err(SecretError::KeyNotFirst { fingerprint: key.into(), members }.into());
         }
         self.read_barrier_before_write().await?;
         let mut outdated = self.secret_versions().await?;

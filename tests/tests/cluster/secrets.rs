@@ -69,7 +69,13 @@ fn a_rotation_under_load_fails_no_read_and_notifies_no_listener() {
     reload_keys(cluster.node_mut(0), &[2, 1]);
     wait_for_output(cluster.node(0), "config encrypt", 1, "is missing on");
     publish(&cluster, 0, "Plain-Text-0");
-    (1..3).for_each(|index| reload_keys(cluster.node_mut(index), &[2, 1]));
+    reload_keys(cluster.node_mut(1), &[2, 1]);
+    // A member that lists the old key first would go on using it.
+    reload_keys(cluster.node_mut(2), &[1, 2]);
+    wait_for_output(cluster.node(1), "config encrypt", 1, "is not the first on");
+    wait_for_output(cluster.node(1), "config encryption", 1, "encrypts on");
+    wait_for_output(cluster.node(1), "status", 0, "differ in the first of config.encryption.keys");
+    reload_keys(cluster.node_mut(2), &[2, 1]);
     wait_for_output(cluster.node(1), "config encrypt", 0, "Encrypted");
     for node in cluster.all() {
         // The report waits until the member has applied all writes.

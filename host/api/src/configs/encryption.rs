@@ -38,6 +38,9 @@ types! {
         pub fingerprint: String,
         /// Whether this member encrypts with it, once all members have it.
         pub first: bool,
+        /// The other members that list it first.
+        #[serde(default)]
+        pub first_on: Vec<String>,
         /// The members that responded and do not have it.
         pub lacked_by: Vec<String>,
         pub contents: StoredContents,

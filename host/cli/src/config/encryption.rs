@@ -16,7 +16,8 @@ fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
 }
 
 /// Prints the report.
-/// Fails if a secret may be stored in plain text, or a member lacks the key of a current one.
+/// Fails if a secret may be stored in plain text, a member lacks the key of a current one, or the members'
+/// first keys differ.
 pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let found = server.call(&GetEncryption {}).await?;
     let report = found.escaped()?;
@@ -27,6 +28,9 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
             let note = match (key.lacked_by.is_empty(), key.first) {
                 (false, _) => format!("missing on {}", key.lacked_by.join(", ")),
                 (true, true) => "encrypts".to_owned(),
+                (true, false) if !key.first_on.is_empty() => {
+                    format!("encrypts on {}", key.first_on.join(", "))
+                }
                 (true, false) if key.contents == StoredContents::default() => {
                     "needed only by older backups".to_owned()
                 }
@@ -64,6 +68,14 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
     let is_needed = |key: &&KeyUsage| key.first || key.contents.versions + key.contents.proposals > 0;
     for key in report.keys.iter().filter(is_needed).filter(|key| !key.lacked_by.is_empty()) {
         problems.push(format!("add the key {} on {}", key.fingerprint, key.lacked_by.join(", ")));
+    }
+    for key in report.keys.iter().filter(|key| !key.first && !key.first_on.is_empty()) {
+        problems.push(format!(
+            "the key {} is the first on {}, but not here: give all members config.encryption.keys in the \
+             same order",
+            key.fingerprint,
+            key.first_on.join(", ")
+        ));
     }
     for missing in &report.missing_members {
         problems.push(format!("the keys of {} are unknown: {}", missing.member, missing.reason));

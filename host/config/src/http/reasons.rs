@@ -54,7 +54,7 @@ impl HasReason for SecretError {
                 members: members.join(", "),
             },
             Self::TooLarge => ErrorReason::SecretTooLarge { max: MAX_SECRET_BYTES },
-            Self::KeysUnknown { .. } | Self::PlainProposal => return None,
+            Self::KeyNotFirst { .. } | Self::KeysUnknown { .. } | Self::PlainProposal => return None,
         })
     }
 }

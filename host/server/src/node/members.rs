@@ -63,6 +63,7 @@ pub(super) async fn join(
 pub(super) fn agreement_monitor(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
+    configs: &ConfigService,
 ) -> Arc<AgreementMonitor> {
     AgreementMonitor::new(AgreementSources {
         roster: registry.roster.clone(),
@@ -71,6 +72,7 @@ pub(super) fn agreement_monitor(
         naming: registry.naming.clone(),
         rollouts: registry.rollouts.clone(),
         settings: context.current_settings.clone(),
+        configs: configs.clone(),
         events: context.events.clone(),
         clock: context.clock.clone(),
     })

@@ -8,10 +8,12 @@ use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_cluster::member::{Member, MemberState};
 use muster_cluster::{MemberLinks, MemberRoster, RequestHandlers, RequestKind};
+use muster_config::ConfigService;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::agreement::{
     AgreementChange, AgreementTracker, Answer, Comparison, Difference, ListedMember, MemberNotes, Sample,
 };
+use muster_core::cluster::owner::hash;
 use muster_core::events::{Event, EventKind, Reason, Subject};
 use muster_events::Events;
 use muster_raft::Store;
@@ -19,7 +21,7 @@ use muster_registry::naming::NamingHandle;
 use muster_rollout::RolloutHandle;
 use muster_settings::CurrentSettings;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -41,6 +43,7 @@ pub(crate) struct AgreementSources {
     pub(crate) naming: NamingHandle,
     pub(crate) rollouts: RolloutHandle,
     pub(crate) settings: CurrentSettings,
+    pub(crate) configs: ConfigService,
     pub(crate) events: Events,
     pub(crate) clock: Clock,
 }
@@ -113,7 +116,7 @@ impl AgreementMonitor {
     }
 
     async fn own_notes(&self) -> MemberNotes {
-        let AgreementSources { roster, store, naming, rollouts, settings, clock, .. } = &self.sources;
+        let AgreementSources { roster, store, naming, rollouts, clock, .. } = &self.sources;
         let instances = naming.step(|naming, _| (naming.ephemeral_checksums(), naming.last_known_count()));
         let (ephemeral, last_known) =
             timeout(NAMING_TIMEOUT, instances).await.ok().and_then(Result::ok).unzip();
@@ -137,8 +140,17 @@ impl AgreementMonitor {
             ephemeral: ephemeral.flatten(),
             last_known,
             plugins: rollouts.active_digests(),
-            settings: settings.load().shared_digests(),
+            settings: self.shared_digests(),
         }
+    }
+
+    /// Returns the digests of the settings, and that of the key that encrypts, which they only refer to.
+    fn shared_digests(&self) -> BTreeMap<String, u64> {
+        let mut digests = self.sources.settings.load().shared_digests();
+        let keyring = self.sources.configs.index().keyring();
+        let fingerprint = keyring.keys.first().map_or("", |key| key.fingerprint());
+        digests.insert("the first of config.encryption.keys".to_owned(), hash(fingerprint.as_bytes()));
+        digests
     }
 
     fn announce(&self, change: AgreementChange) {
