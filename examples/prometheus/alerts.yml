@@ -41,9 +41,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} rejected its settings or a certificate on SIGHUP"
+          summary: "{{ $labels.instance }} has not applied all of its settings and certificates on SIGHUP"
           runbook: operations/install.html#reload-the-settings
-          description: "It keeps the previous values, but may not start again. Its log has the cause."
+          description: "`muster status` tells whether it needs a restart, or has rejected them and may not start again."
 
       - alert: MusterCertificateExpires
         expr: muster_certificate_expiry_timestamp_seconds - time() < 14 * 86400

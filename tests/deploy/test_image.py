@@ -30,7 +30,7 @@ class Image(unittest.TestCase):
 
     def test_a_node_runs_as_process_1_on_a_read_only_root(self):
         volume = new_directory("volume")
-        environment = {"MODE": "standalone", "JVM_XMX": "2g", "TZ": "Asia/Shanghai"}
+        environment = {"MODE": "standalone", "NACOS_AUTH_ENABLE": "false", "JVM_XMX": "2g", "TZ": "Asia/Shanghai"}
         plugins = new_directory("plugins")
         node = Container("alone", environment, {"/var/lib/muster": (volume, False), "/etc/muster/plugins": (plugins, True)})
         self.addCleanup(node.stop)
@@ -69,6 +69,11 @@ class Image(unittest.TestCase):
         node = Container("refused", {"MODE": "cluster"}, {"/var/lib/muster": (new_directory("volume"), False)})
         self.assertEqual(node.process.wait(180), 2)
         self.assertIn("NACOS_SERVERS", node.log())
+
+    def test_a_node_that_chooses_no_access_is_refused(self):
+        node = Container("unchosen", {}, {"/var/lib/muster": (new_directory("volume"), False)})
+        self.assertEqual(node.process.wait(180), 2)
+        self.assertIn("MUSTER_ACCESS__CLIENTS=login", node.log())
 
 
 class Compose(unittest.TestCase):

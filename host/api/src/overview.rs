@@ -316,6 +316,7 @@ problem_codes! {
     LastKnownDiffer: Member,
     MemberNotCompared: Member,
     ReloadFailed: Member,
+    RestartPending: Member,
     ChecksLate: Member,
     CertificateExpiring: Member,
     SecretsExposed: Member,

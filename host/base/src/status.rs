@@ -86,6 +86,8 @@ pub struct NodeStatus {
     pub writes_possible: StatusCondition<WriteFailure>,
     /// The latest reload of the settings and certificates, if any, succeeded.
     pub reload: StatusCondition,
+    /// No reload has found changed settings that apply only after a restart. Otherwise it has their keys.
+    pub pending_restart: StatusCondition<Vec<String>>,
 }
 
 impl NodeStatus {

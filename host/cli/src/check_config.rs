@@ -54,6 +54,7 @@ pub(super) fn run(file: Option<&Path>, output: OutputArgs) -> Result<u8, Failure
 
 fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure> {
     findings.hints.extend(settings.hints.iter().map(ToString::to_string));
+    findings.record(settings.require_access_choice());
     let secrets = findings.record(SecretStore::load(&settings.secrets));
     let secrets = secrets.map(|secrets| secrets.with_grants(settings.plugins.granted_secrets()));
     let date = muster_base::clock::Clock::system().date();

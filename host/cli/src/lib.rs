@@ -96,7 +96,9 @@ enum Command {
     /// Write a settings file for one node, or for each member of a cluster
     ///
     /// For a cluster, writes a directory for each member with its settings, the member list and a generated
-    /// secret. Never overwrites a file.
+    /// secret. On an address other than loopback, the settings require logins, and have a generated key that
+    /// encrypts the cipher- configurations. To grow or restore an existing node, pass --from. Never overwrites
+    /// a file.
     Init(init::InitArgs),
     /// Validate a settings file and report all errors
     ///
@@ -111,7 +113,8 @@ enum Command {
     },
     /// Reload the settings of a node on this machine, and report its result
     ///
-    /// Sends SIGHUP, and waits. Exits with 1 if the node rejects the settings or a certificate. Run it as the
+    /// Sends SIGHUP, and waits. The node applies all that it can. Exits with 0 only if the node reports that
+    /// the whole file is in effect, and so with 1 if a setting is rejected or needs a restart. Run it as the
     /// node's user; the systemd unit does so for `systemctl reload`.
     Reload(reload::ReloadArgs),
     /// Check whether the node on this machine is ready

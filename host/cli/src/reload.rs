@@ -3,11 +3,10 @@
 //! The node counts its reloads in a file in its data directory. A route would need credentials, and could be
 //! out of reach because of the very certificate that the reload renews.
 
-use super::{Failure, arguments, check_config, exit, print_line, runtime, warn};
-use crate::output::OutputArgs;
+use super::{Failure, arguments, exit, print_line, runtime, warn};
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_server::node::ReloadOutcome;
-use muster_settings::{default_file, discover_data_dir};
+use muster_settings::{Settings, default_file, discover_data_dir};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -39,6 +38,9 @@ fn process_id(text: &str) -> Result<Pid, &'static str> {
 #[serde(rename_all = "camelCase")]
 struct ReloadRecord {
     pid: i64,
+    /// The node's settings file, as an absolute path.
+    #[serde(default)]
+    file: Option<PathBuf>,
     started: u64,
     finished: u64,
     errors: Vec<String>,
@@ -59,9 +61,10 @@ pub(super) struct ReloadFile {
 }
 
 impl ReloadFile {
-    pub(super) fn create(data_dir: &Path) -> Self {
-        let record = ReloadRecord { pid: std::process::id().into(), ..ReloadRecord::default() };
-        let file = Self { path: data_dir.join(RECORD_FILE), record };
+    pub(super) fn create(settings: &Settings) -> Self {
+        let file = settings.file.as_deref().and_then(|file| std::path::absolute(file).ok());
+        let record = ReloadRecord { pid: std::process::id().into(), file, ..ReloadRecord::default() };
+        let file = Self { path: settings.node.data_dir.join(RECORD_FILE), record };
         file.write();
         file
     }
@@ -111,31 +114,40 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
             "the node with these settings is process {other}, not {number}; no signal was sent"
         )));
     }
+    let named = config.clone().or_else(default_file);
+    // A copy of the file can lead to the same data directory.
+    if let Some((named, own)) =
+        named.as_deref().zip(before.as_ref().and_then(|record| record.file.as_deref()))
+        && fs::canonicalize(named).ok() != fs::canonicalize(own).ok()
+    {
+        return Err(Failure::usage(format!(
+            "the node reads {}, not {}; no signal was sent",
+            own.display(),
+            named.display()
+        )));
+    }
     kill_process(*pid, Signal::HUP)
         .map_err(|error| Failure::failed(format!("cannot send SIGHUP to process {number}: {error}")))?;
     let Some((path, before)) = path.zip(before) else {
-        if config.is_none() && default_file().is_none() {
-            return Err(Failure::failed(
-                "sent SIGHUP, but the node's result is only in its log; name its settings file with --config",
-            ));
-        }
-        // After an upgrade of the package, the previous release runs until it is restarted.
-        warn(
-            "sent SIGHUP, but the node's result is only in its log: it runs an older release, or the \
-             settings do not lead to its data directory. Validating the settings instead",
-        );
-        return check_config::run(config.as_deref(), OutputArgs::default());
+        return Err(Failure::failed(
+            "sent SIGHUP, but the node's result is only in its log, because the settings do not lead to its \
+             data directory; name its own settings file with --config",
+        ));
     };
     let waiting = async { tokio::time::timeout(*timeout, await_result(&path, *pid, &before)).await };
     let Some(record) = runtime()?.block_on(waiting).ok().flatten() else {
         return Err(Failure::failed("the node has reported no result of the reload; see its log"));
     };
     record.warnings.iter().for_each(warn);
+    let mut errors = record.errors;
     if !record.need_restart.is_empty() {
-        warn(format!("these changed settings need a restart: {}", record.need_restart.join(", ")));
+        errors.push(format!(
+            "the node has applied the other settings, but these need a restart: {}",
+            record.need_restart.join(", ")
+        ));
     }
-    if !record.errors.is_empty() {
-        return Err(Failure::failed(record.errors.join("\n")));
+    if !errors.is_empty() {
+        return Err(Failure::failed(errors.join("\n")));
     }
     print_line("Reloaded the settings and certificates.");
     Ok(exit::OK)

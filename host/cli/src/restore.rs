@@ -14,7 +14,8 @@ use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
 use muster_rollout::PluginRestore;
 use muster_server::node::{DATA_FILE, DataDir, LAST_KNOWN_FILE, LOCK_FILE, SITES_DIRECTORY};
 use muster_settings::Settings;
-use muster_settings::plugin_secrets::SecretStore;
+use muster_settings::plugin_secrets::{SecretStore, parse_reference};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -37,6 +38,9 @@ pub(super) struct RestoreArgs {
     /// Needs the settings with the backup's cluster.secret
     #[arg(long)]
     keep_logins: bool,
+    /// Restore even if config.encryption.keys lacks a key of the backup's secrets, which then cannot be read
+    #[arg(long)]
+    allow_missing_keys: bool,
 }
 
 pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
@@ -52,6 +56,7 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let target = RestoreDirectory { data_dir: &data_dir };
     target.begin()?;
     let mut progress = RestoreProgress {
+        arguments: restore,
         plugins: PluginRestore::new(&data_dir),
         reported_intervals: 0,
         secrets,
@@ -111,9 +116,27 @@ fn cluster_secrets(arguments: &DataDirArgs) -> Result<Vec<Secret>, Failure> {
              --data-dir",
         ));
     }
-    let store = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
-    let references = cluster.secret.iter().chain(&cluster.previous_secret);
-    references.map(|reference| store.resolve_reference(reference).map_err(Failure::usage)).collect()
+    let references = || cluster.secret.iter().chain(&cluster.previous_secret);
+    let store = load_secrets(&settings, references())?;
+    references().map(|reference| store.resolve_reference(reference).map_err(Failure::usage)).collect()
+}
+
+/// Returns the fingerprints of the encryption keys in the settings.
+fn own_keys(arguments: &DataDirArgs) -> Result<Vec<String>, Failure> {
+    let settings = Settings::discover(arguments.config.as_deref()).map_err(Failure::usage)?;
+    let store = load_secrets(&settings, settings.config.encryption.keys.iter())?;
+    Ok(muster_server::node::keyring(&settings, &store).map_err(Failure::usage)?.fingerprints())
+}
+
+/// Loads only the secrets that `references` name. The others need not exist where a backup is restored.
+fn load_secrets<'a>(
+    settings: &Settings,
+    references: impl Iterator<Item = &'a Secret>,
+) -> Result<SecretStore, Failure> {
+    let names: BTreeSet<_> = references.filter_map(|reference| parse_reference(reference.reveal())).collect();
+    let mut sources = settings.secrets.clone();
+    sources.retain(|name, _| names.contains(name.as_str()));
+    SecretStore::load(&sources).map_err(Failure::usage)
 }
 
 /// Returns a function for `map_err` that reports an I/O error as a wrong argument.
@@ -121,9 +144,9 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> Failure + Copy {
     move |error| Failure::usage(format!("{}: {error}", path.display()))
 }
 
-fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgress) -> String {
+fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgress<'_>) -> String {
     let RestoreSummary { node, group, rows, header: from, keys, .. } = restored;
-    let keys = describe_keys(keys);
+    let keys = if progress.arguments.allow_missing_keys { describe_keys(keys) } else { String::new() };
     let from = match from {
         Some(header) => describe_backup(header),
         None => "from an export, which has no end marker: completeness cannot be verified".into(),
@@ -149,8 +172,9 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
     )
 }
 
-/// Writes plugin files, decrypts the token signing key, and reports progress.
-struct RestoreProgress {
+/// Writes plugin files, checks the encryption keys, decrypts the token signing key, and reports progress.
+struct RestoreProgress<'a> {
+    arguments: &'a RestoreArgs,
     plugins: PluginRestore,
     reported_intervals: u64,
     /// Set if logins are kept.
@@ -158,13 +182,35 @@ struct RestoreProgress {
     key_file: Option<FileChunk>,
 }
 
-impl RestoreObserver for RestoreProgress {
+impl RestoreObserver for RestoreProgress<'_> {
     fn file(&mut self, chunk: &FileChunk) -> io::Result<()> {
         if chunk.name == key_backup::FILE_NAME {
             self.key_file = Some(chunk.clone());
             return Ok(());
         }
         self.plugins.write_chunk(chunk)
+    }
+
+    fn check_keys(&mut self, needed: &BTreeSet<String>) -> Result<(), RestoreError> {
+        if needed.is_empty() || self.arguments.allow_missing_keys {
+            return Ok(());
+        }
+        let refusal = |reason: String| {
+            RestoreError::Refused(format!(
+                "{reason}\nNothing was restored. Name the node's settings with --config, and give them the keys \
+                 of the node that was backed up, as `muster init --from` does. If a key is lost, \
+                 --allow-missing-keys restores everything, but its secrets cannot be read."
+            ))
+        };
+        let own = own_keys(&self.arguments.data_dir).map_err(|failure| {
+            refusal(format!("the backup has secrets, and the encryption keys cannot be read: {failure}"))
+        })?;
+        let missing: Vec<_> = needed.iter().filter(|key| !own.contains(key)).map(String::as_str).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let missing = missing.join(", ");
+        Err(refusal(format!("config.encryption.keys lacks keys that the backup's secrets need: {missing}")))
     }
 
     fn additional_rows(&mut self) -> Result<Vec<RowChange>, RestoreError> {
@@ -174,7 +220,7 @@ impl RestoreObserver for RestoreProgress {
                                     cluster.previous-secret, or omit --keep-logins";
         let Some(secrets) = &self.secrets else { return Ok(Vec::new()) };
         let refusal = |reason| {
-            RestoreError::AdditionalRows(format!("cannot keep the logins: {reason}. Nothing was restored."))
+            RestoreError::Refused(format!("cannot keep the logins: {reason}. Nothing was restored."))
         };
         let file = self.key_file.as_ref().ok_or_else(|| refusal(NO_KEY))?;
         let row = secrets.iter().find_map(|secret| key_backup::decrypt(file, secret));

@@ -65,7 +65,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     })?;
     let reloader = node.reloader();
     let mut endpoint = EndpointFile::create(&settings, node.http(), reloader.http_certificate());
-    let mut reloads = ReloadFile::create(&settings.node.data_dir);
+    let mut reloads = ReloadFile::create(&settings);
     print_line(node.ready_line());
     let status = node.status();
     let naming = node.naming();

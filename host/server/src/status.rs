@@ -183,6 +183,7 @@ impl StatusCollector {
             lag: Some(status.fitness().lag()),
             writes_possible: MemberCondition::of_writes(status.writes_possible.failure().as_deref()),
             reload: Some(condition(&status.reload)),
+            pending_restart: status.pending_restart.failure().map(Arc::unwrap_or_clone).unwrap_or_default(),
             raft: raft_progress(store, &durable),
             disk: durable.disk,
             registry: counters.as_ref().map(|counters| registry_counts(counters, silence.flatten())),

@@ -31,12 +31,13 @@ mod scope;
 mod secrets;
 mod shared;
 mod sites;
+mod takeover;
 mod tree;
 pub mod trust;
 mod validators;
 mod values;
 
-pub use access::{AccessMode, AccessSettings, MAX_TOKEN_TTL};
+pub use access::{AccessMode, AccessNotChosen, AccessSettings, MAX_TOKEN_TTL, is_loopback};
 pub use cluster::{ClusterColor, MembershipSettings};
 pub use config::{ConfigSettings, EncryptionSettings};
 pub use dns::DnsSettings;
@@ -55,6 +56,7 @@ pub use plugins::{
 pub use providers::{LdapSettings, OidcSettings};
 pub use reload::{CurrentSettings, SettingsChanges, WrittenValues};
 pub use sites::SiteSettings;
+pub use takeover::{Takeover, TakeoverError};
 pub use tree::{InvalidSetting, SettingLocation};
 pub use values::ByteSize;
 

@@ -1,6 +1,7 @@
 //! Behaviour that packages rely on: running without a settings file, the image's variables, `init`, `health`, systemd's
 //! notifications, completions and man pages.
 
+use muster_tests::encryption::is_stored;
 use muster_tests::node::{START_DEADLINE, binary};
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, cache_dir, run, wait_for_line};
@@ -174,6 +175,83 @@ fn init_writes_a_single_node() {
         muster_tests::wait::ensure(log.contains("own.wasm: not a WebAssembly component"), || log.clone())
     });
     assert_outcome(&[], &["init", "--reference"], 0, "[http.tls]");
+}
+
+#[test]
+fn node_beyond_loopback_starts_only_with_a_choice_of_access() {
+    let (_root, root) = directory();
+    let file = format!("{root}/muster.toml");
+    // No machine has this address, so a node that skips the check fails to bind it.
+    std::fs::write(&file, "[http]\nbind = '192.0.2.1:8848'\n").expect("written");
+    for command in ["check-config", "serve"] {
+        let (code, output) = outcome(&[("MUSTER_CONFIG", &file)], &[command]);
+        let names_both = output.contains("clients = \"login\"") && output.contains("clients = \"open\"");
+        assert!(code == Some(2) && names_both, "{output}");
+    }
+    assert!(!Path::new(&root).join("data").exists());
+    assert_outcome(&[("MUSTER_ACCESS__CLIENTS", "open")], &["check-config", &file], 0, ": valid");
+}
+
+#[test]
+fn init_beyond_loopback_protects_secrets_also_after_a_restore() {
+    const CONFIG: &str = "/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=cipher-db";
+    let (_root, root) = directory();
+    let init = |name: &str, options: &[&str]| {
+        let directory = format!("{root}/{name}");
+        let (code, steps) =
+            outcome(&[], &[&["init", &directory, "--bind", "0.0.0.0:8848"], options].concat());
+        assert_eq!(code, Some(0), "{steps}");
+        (format!("{directory}/muster.toml"), steps)
+    };
+    let bind = format!("127.0.0.1:{}", free_port());
+    let start = |file: &str| serve(&[("MUSTER_CONFIG", file), ("MUSTER_HTTP__BIND", &bind)]);
+    let server = format!("http://{bind}");
+    let client = [("MUSTER_SERVER", server.as_str())];
+    let http = Http { addr: bind.parse().expect("an address") };
+    let assert_protected = || {
+        assert_eq!(http.get(CONFIG).status, 403);
+        let login = http.post("/nacos/v1/auth/login?username=app&password=a-long-password").json();
+        let token = login["accessToken"].as_str().expect("a token");
+        http.get(format!("{CONFIG}&accessToken={token}")).is(200, "Plain-Text");
+    };
+
+    let (first, steps) = init("first", &[]);
+    let mut node = start(&first);
+    // The printed commands for the key and the accounts, as the reader types them.
+    let is_step = |line: &&str| line.starts_with("  install ") || line.starts_with("  muster access ");
+    let script: String =
+        steps.lines().filter(is_step).map(|line| format!("{line} <<< a-long-password\n")).collect();
+    let script = script
+        + "printf Plain-Text | muster config set cipher-db\nmuster backup --out ~/backup\n\
+                           cmp ~/muster-*.key ~/first/config.key";
+    let path = format!("{}:/usr/bin:/bin", binary().parent().expect("a directory").display());
+    let mut shell = Command::new("bash");
+    run(
+        shell.env_clear().envs(client).envs([("HOME", &root), ("PATH", &path)]).args(["-ec", &script]),
+        DEADLINE,
+    );
+    assert_protected();
+    node.terminate();
+    node.wait(DEADLINE);
+    let backup = format!("{root}/backup");
+    assert!(!is_stored(backup.as_ref(), "Plain-Text"));
+    let key = Path::new(&first).with_file_name("config.key");
+    assert_eq!(key.metadata().expect("a key").permissions().mode() & 0o777, 0o600);
+
+    let (other, _) = init("other", &[]);
+    assert_outcome(
+        &[],
+        &["restore", &backup, "--config", &other],
+        1,
+        "lacks keys that the backup's secrets need",
+    );
+    assert!(!Path::new(&other).with_file_name("data").join("muster.redb").exists());
+    let (second, _) = init("second", &["--from", &first]);
+    std::fs::remove_file(key).expect("removed");
+    assert_outcome(&[], &["restore", &backup, "--config", &second], 0, "Restored");
+    let _node = start(&second);
+    wait_for_success(&client, &["status"]);
+    assert_protected();
 }
 
 #[test]

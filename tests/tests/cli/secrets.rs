@@ -180,7 +180,7 @@ fn a_proposed_secret_is_encrypted_and_hidden_until_revealed() {
 }
 
 #[test]
-fn a_backup_restores_without_the_key_and_is_readable_once_it_is_added() {
+fn a_backup_restores_without_its_key_only_on_request_and_is_readable_once_it_is_added() {
     let source = Node::with(with_keys(Config::new(), &[1]));
     publish(&source, "cipher-db", PLAIN, "").is(200, "true");
     publish(&source, "open", "open", "").is(200, "true");
@@ -191,8 +191,11 @@ fn a_backup_restores_without_the_key_and_is_readable_once_it_is_added() {
     assert!(muster(&source, &["backup", "--out", &backup]).contains(fingerprint));
 
     let mut node = Node::with_data(with_keys(Config::new(), &[]), |data| {
-        let output = run(Command::new(binary()).args(["restore", &backup, "--data-dir"]).arg(data), DEADLINE);
-        assert!(output.contains(fingerprint), "{output}");
+        let restore = ["restore", &backup, "--data-dir", data.to_str().expect("a path")];
+        for (flags, expected) in [(&[][..], 1), (&["--allow-missing-keys"], 0)] {
+            let (code, output) = muster_tests::cli::muster(&[&restore[..], flags].concat());
+            assert!(code == Some(expected) && output.contains(fingerprint), "{output}");
+        }
     });
     read(&node, "open").is(200, "open");
     read(&node, "cipher-db").has(500, fingerprint);

@@ -287,6 +287,21 @@ fn reload_waits_for_a_copied_plugin_and_reports_the_result_of_the_node() {
     reload(&node, node.id(), 0, "Reloaded");
     assert!(node.metric("muster_last_reload_successful") > 0.5);
 
-    node.write_settings(config.text("http", "request-timeout", "77s"));
-    reload(&node, node.id(), 0, "need a restart: http.request-timeout");
+    // A copy names the same data directory, but the node would not read it.
+    let copy = node.directory().join("copy.toml");
+    std::fs::copy(node.directory().join("muster.toml"), &copy).expect("copied");
+    let (code, output) = muster_tests::cli::muster(&[
+        "reload",
+        &node.id().to_string(),
+        "--config",
+        copy.to_str().expect("a path"),
+    ]);
+    assert!(code == Some(2) && output.contains("the node reads"), "{output}");
+
+    node.write_settings(config.clone().text("http", "request-timeout", "77s"));
+    for _ in 0..2 {
+        reload(&node, node.id(), 1, "need a restart: http.request-timeout");
+    }
+    node.write_settings(config);
+    reload(&node, node.id(), 0, "Reloaded");
 }

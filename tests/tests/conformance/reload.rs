@@ -133,9 +133,15 @@ fn checks_hooks_and_filters_are_reloaded_all_or_nothing() {
     );
     subscriber.wait_for(secs(60.0), |packet| packet.hosts().len() == 2);
     assert_in_use(2, &node, &target, &receiver);
-    assert!(node.metric(METRIC) > 0.0);
+    let warnings = |node: &Node| {
+        node.get("/nacos/v3/admin/muster/status?scope=cluster&problems=true").data()["warnings"].to_string()
+    };
+    let pending = warnings(&node);
+    assert!(pending.contains("restart-pending") && pending.contains("naming.protection"), "{pending}");
+    assert!(!pending.contains("reload-failed") && node.metric(METRIC) < 1.0, "{pending}");
 
     reload(&mut node, config(""), SUCCEEDED);
+    assert!(!warnings(&node).contains("restart-pending") && node.metric(METRIC) > 0.0);
     assert_eq!(listed(&node), 3);
     let service = node.get("/nacos/v1/ns/service?serviceName=checked").json();
     assert_eq!(service["clusters"][0]["healthChecker"]["type"], "TCP", "{service}");

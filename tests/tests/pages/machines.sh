@@ -87,6 +87,17 @@ stop_service() {
     rm "$MACHINE.pid"
 }
 
+# init_remote_members LIST: writes what `muster init` does for the page's addresses, which differs from what it writes for
+# loopback, and then moves the members to the machines' addresses.
+init_remote_members() {
+    local directory
+    muster init --member "${1//127.0.0./10.0.0.}"
+    for directory in 10.0.0.*; do
+        sed -i 's/10\.0\.0\./127.0.0./' "$directory"/{muster.toml,cluster.conf}
+        mv "$directory" "127${directory#10}"
+    done
+}
+
 # Waits until the selected member is ready and serves the configuration of setup_orders.
 await_orders() { eventually 'muster health && muster config get orders.yaml | grep "port: 8080"'; }
 

@@ -120,7 +120,10 @@ impl Session {
     fn confine(&self, text: &str) -> String {
         // Unlike `$PWD`, this form also works in single quotes and in settings files.
         let text = text.replace("/etc/", "/proc/self/cwd/etc/").replace("/var/", "/proc/self/cwd/var/");
-        if self.setup.contains("machine") { text.replace("10.0.0.", "127.0.0.") } else { text }
+        if !self.setup.contains("machine") {
+            return text;
+        }
+        text.replace("10.0.0.", "127.0.0.").replace("muster init --member", "init_remote_members")
     }
 
     #[allow(clippy::print_stdout, reason = "the test runner captures it")]

@@ -129,6 +129,7 @@ fn members_form_a_cluster_from_endpoint_slices_and_follow_a_rotated_token() {
         let config = Config::new()
             .text("http", "bind", &format!("192.0.2.{host}:{port}"))
             .text("node", "address", &format!("192.0.2.{host}"))
+            .text("access", "clients", "open")
             .text("cluster", "secret", "Marked-Secret of the members")
             .text("lookup", "type", "kubernetes")
             .text("lookup", "max-interval", "1s")

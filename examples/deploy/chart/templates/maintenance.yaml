@@ -3,7 +3,6 @@
 {{- $name := include "muster.fullname" $ }}
 {{- $claim := printf "data-%s-%d" $name (int .member) }}
 {{- $isRestore := eq (first .args) "restore" }}
-{{- $needsSecret := has "--keep-logins" .args }}
 {{- if not $.Values.persistence.enabled }}
 {{- fail "maintenance needs persistence.enabled: without it, a stopped member has no volume" }}
 {{- end }}
@@ -38,10 +37,18 @@ spec:
       image: {{ include "muster.image" $ | quote }}
       imagePullPolicy: {{ $.Values.image.pullPolicy }}
       args: {{ concat .args (list "--data-dir" "/var/lib/muster/data") | toJson }}
-      {{- if $needsSecret }}
+      {{- /* A restore checks the encryption keys, which may be wherever the members find them. */}}
+      {{- if $isRestore }}
       env:
+        - {name: MUSTER_CONFIG, value: /etc/muster/muster.toml}
         - {name: MUSTER_CLUSTER__SECRET, value: "secret:cluster"}
         - {name: MUSTER_SECRETS__CLUSTER__FILE, value: /run/secrets/muster/cluster-secret}
+        {{- with $.Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $.Values.extraEnvFrom }}
+      envFrom: {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- end }}
       stdin: {{ $isRestore }}
       stdinOnce: {{ $isRestore }}
@@ -49,15 +56,24 @@ spec:
       securityContext: {{- toYaml $.Values.securityContext | nindent 8 }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/muster}
-        {{- if $needsSecret }}
+        {{- if $isRestore }}
+        - {name: settings, mountPath: /etc/muster, readOnly: true}
         - {name: secrets, mountPath: /run/secrets/muster, readOnly: true}
+        {{- with $.Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- end }}
   volumes:
-    {{- if $needsSecret }}
+    {{- if $isRestore }}
+    - name: settings
+      configMap: {name: {{ include "muster.settingsName" $ }}}
     - name: secrets
       secret:
         secretName: {{ include "muster.secretName" $ }}
         defaultMode: 288 # 0440
+    {{- with $.Values.extraVolumes }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
     {{- end }}
     - name: data
       persistentVolumeClaim: {claimName: {{ $claim }}}

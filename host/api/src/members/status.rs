@@ -115,6 +115,9 @@ types! {
         /// The latest reload of the settings and certificates, if any, succeeded.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub reload: Option<MemberCondition>,
+        /// The changed settings that a reload has found, and that apply only after a restart.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub pending_restart: Vec<String>,
         pub raft: RaftProgress,
         pub disk: DiskUsage,
         /// Null if the registry did not respond in time.

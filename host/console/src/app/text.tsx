@@ -142,8 +142,8 @@ export const t = {
   ),
   enforce: tr('Require logins', '启用鉴权'),
   enforceWhy: tr(
-    'Services and configurations need no login by default, even once there is an administrator. To require one without locking applications out:',
-    '默认情况下，即使已创建管理员，访问服务和配置也无需登录。按以下步骤启用鉴权，不会中断应用：',
+    'On an open node, services and configurations need no login, even once there is an administrator. To require one without locking applications out:',
+    '在开放的节点上，即使已创建管理员，访问服务和配置也无需登录。按以下步骤启用鉴权，不会中断应用：',
   ),
   enforceFirst: tr('Create the administrator, at the end of the sidebar.', '在侧边栏底部创建管理员。'),
   enforceSteps: [

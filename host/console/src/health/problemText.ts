@@ -161,6 +161,10 @@ export const namedProblems = {
     (n) => `The last reload of ${n} failed`,
     (n) => `${n} 上次重新加载失败`,
   ),
+  'restart-pending': sentence(
+    (n) => `Changed settings of ${n} need a restart`,
+    (n) => `${n} 上修改的设置需要重启才能生效`,
+  ),
   'checks-late': sentence(
     (n) => `Health checks on ${n} are late`,
     (n) => `${n} 上的健康检查出现延迟`,

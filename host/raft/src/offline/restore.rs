@@ -16,6 +16,7 @@ use crate::types::{LeaderId, LogId, Vote};
 use muster_core::ServiceKey;
 use muster_core::persist::{Row, RowChange, RowKey};
 use redb::{Durability, WriteTransaction};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ pub struct RestoreSummary {
     /// The backup's header; `None` for an export, whose completeness cannot be verified.
     pub header: Option<BackupHeader>,
     /// Fingerprints of the keys that the secrets need.
-    pub keys: std::collections::BTreeSet<String>,
+    pub keys: BTreeSet<String>,
     /// The instances that an operator had disabled, each with its `ip:port:cluster`.
     pub disabled: Vec<(ServiceKey, String)>,
     /// The recorded primaries, each with its `ip:port:cluster`.
@@ -75,9 +76,9 @@ pub enum RestoreError {
         #[source]
         source: io::Error,
     },
-    /// The observer cannot provide its rows, for this reason.
+    /// The observer has refused the backup, for this reason.
     #[error("{0}")]
-    AdditionalRows(String),
+    Refused(String),
     /// The new file cannot be written.
     #[error(transparent)]
     Write(#[from] OpenError),
@@ -99,6 +100,14 @@ pub trait RestoreObserver {
 
     /// Reports the number of rows read.
     fn rows(&mut self, count: u64);
+
+    /// Checks the fingerprints of the keys that the secrets need. Called once the backup is verified.
+    ///
+    /// # Errors
+    /// An error aborts the restore.
+    fn check_keys(&mut self, _needed: &BTreeSet<String>) -> Result<(), RestoreError> {
+        Ok(())
+    }
 
     /// Returns the rows that the backup holds in its files. Called once the backup is verified.
     ///
@@ -192,6 +201,7 @@ fn build(
         }
     }
     let line = backup.line();
+    observer.check_keys(backup.keys())?;
     for row in observer.additional_rows()? {
         batch.push(line, &row)?;
     }

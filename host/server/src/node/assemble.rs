@@ -97,6 +97,7 @@ impl OpenedNode {
     /// initial rows.
     pub(super) async fn open(settings: &Settings) -> Result<(Self, InitialRows), StartError> {
         let started_at = Instant::now();
+        settings.require_access_choice()?;
         let data_dir = DataDir::open(&settings.node.data_dir)?;
         let is_new = data_dir.is_new();
         if is_new {
@@ -286,7 +287,7 @@ impl OpenedNode {
             .stages
             .work
             .spawn_until_stopped("election-count", collector.clone().count_elections_from_join());
-        let agreement = members::agreement_monitor(&context, &registry);
+        let agreement = members::agreement_monitor(&context, &registry, &configs);
         let hub = members::join(&context, &registry, &configs, &collector, &agreement, cluster).await?;
 
         access.wait_initialized().await;

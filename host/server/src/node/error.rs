@@ -25,6 +25,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
+    /// The settings expose the node without saying who may use it.
+    #[error(transparent)]
+    AccessNotChosen(#[from] muster_settings::AccessNotChosen),
     /// A secret is missing.
     #[error(transparent)]
     Secret(#[from] SecretError),
@@ -137,7 +140,8 @@ impl StartError {
     /// Returns whether the settings must be changed; otherwise a retry may succeed.
     pub fn is_caused_by_settings(&self) -> bool {
         match self {
-            Self::Secret(_)
+            Self::AccessNotChosen(_)
+            | Self::Secret(_)
             | Self::EncryptionKey { .. }
             | Self::Filter(_)
             | Self::NamedChecks(_)

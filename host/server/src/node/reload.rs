@@ -1,6 +1,7 @@
 //! Reloads the settings and certificates of a running node.
 //!
-//! The settings change all or nothing: everything is validated as at a start, and only then applied.
+//! Everything is validated as at a start, and only then applied, so a mistake changes no setting. A valid
+//! change that needs a restart does not hold up the others, but leaves the reload unfinished.
 //! Certificates are read again in either case, so that a mistake elsewhere in the file cannot hold
 //! up their renewal.
 
@@ -125,21 +126,28 @@ impl SettingsReloader {
         let mut failure = None;
         let mut errors = Vec::new();
         let applied = async { self.apply(self.prepare().await?).await }.await;
-        let mut need_restart = applied.unwrap_or_else(|error| {
-            tracing::error!(%error, "failed to reload settings; keeping the previous values");
-            failure = Some("its settings were rejected");
-            errors.push(format!("the node keeps its previous settings: {error}"));
-            Vec::new()
-        });
         let mut warnings = Vec::new();
-        if need_restart.extract_if(.., |key| key == BOOTSTRAP_PASSWORD_KEY).count() > 0 {
-            tracing::warn!("{BOOTSTRAP_PASSWORD_ADVICE}");
-            warnings.push(BOOTSTRAP_PASSWORD_ADVICE.to_owned());
-        }
+        let need_restart = match applied {
+            Ok(mut keys) => {
+                if keys.extract_if(.., |key| key == BOOTSTRAP_PASSWORD_KEY).count() > 0 {
+                    tracing::warn!("{BOOTSTRAP_PASSWORD_ADVICE}");
+                    warnings.push(BOOTSTRAP_PASSWORD_ADVICE.to_owned());
+                }
+                self.status.pending_restart.set((!keys.is_empty()).then(|| keys.clone()));
+                keys
+            }
+            // A rejected file does not tell whether an earlier change was undone, so that stays pending.
+            Err(error) => {
+                tracing::error!(%error, "failed to reload settings; keeping the previous values");
+                failure = Some("its settings were rejected");
+                errors.push(format!("the node keeps its previous settings: {error}"));
+                Vec::new()
+            }
+        };
         if !need_restart.is_empty() {
             tracing::warn!(
                 keys = need_restart.join(", "),
-                "changed settings need a restart (or, for [lookup], `muster lookup switch`)"
+                "changed settings need a restart (or, for [lookup], `muster lookup switch` and another reload)"
             );
         }
         let settings = self.current.load_full();
@@ -156,7 +164,8 @@ impl SettingsReloader {
         // The cause stays in the log: it may quote the file, which not every reader of the status may see.
         self.status.reload.set(failure.map(str::to_owned));
         match failure {
-            None => tracing::info!("reloaded the settings and certificates"),
+            None if need_restart.is_empty() => tracing::info!("reloaded the settings and certificates"),
+            None => tracing::info!("reloaded the settings and certificates that apply without a restart"),
             Some(_) => tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again"),
         }
         ReloadOutcome { settings, errors, need_restart, warnings }
@@ -165,9 +174,15 @@ impl SettingsReloader {
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
         let current = self.current.load_full();
         let clock = self.clock.clone();
+        let switched = self.rollouts.registry.switched_lookup();
         let (settings, mut changes, secrets) = tokio::task::spawn_blocking(move || {
             let (newer, secrets) = read(&current, &clock)?;
-            let changes = current.changes(&newer);
+            let mut changes = current.changes(&newer);
+            if let Some(lookup) = switched {
+                // Since the switch, the file of the start no longer tells which lookup is in use.
+                changes.need_restart.retain(|key| !key.starts_with("lookup."));
+                changes.need_restart.extend((*lookup != newer.lookup).then(|| "lookup".to_owned()));
+            }
             Ok::<_, ReloadError>((Arc::new(current.reloaded(newer)), changes, secrets))
         })
         .await??;
@@ -237,6 +252,7 @@ fn read(current: &Settings, clock: &Clock) -> Result<(Settings, SecretStore), Re
     let secrets = SecretStore::load(&newer.secrets).map_err(StartError::from)?;
     // A start does not count the cluster's grants either.
     let secrets = secrets.with_grants(newer.plugins.granted_secrets());
+    newer.require_access_choice().map_err(StartError::from)?;
     limits::rate_limits(&newer)?;
     setup::member_key(&newer, &secrets)?;
     setup::bootstrap_password(&newer, &secrets)?;

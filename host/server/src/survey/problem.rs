@@ -39,6 +39,7 @@ impl Impact {
             | Code::ServiceEmpty
             | Code::ConfigStale
             | Code::ReloadFailed
+            | Code::RestartPending
             | Code::ChecksLate
             | Code::SiteSilent
             | Code::SiteEmpty

@@ -414,7 +414,7 @@ fn start_spare(site: &Site) {
     list("");
     site.cli(0, &["backup", "--out", &format!("{SPARE}/backup")]).expect("a backup");
     let mut restore = Command::new(binary());
-    run(restore.args(["restore", "backup", "--data-dir", "data"]).current_dir(&spare), START_DEADLINE);
+    run(restore.args(["restore", "backup", "--config", "muster.toml"]).current_dir(&spare), START_DEADLINE);
     deployment.start(SPARE, &[]);
     let await_reply = |status: u16, text: &str| {
         eventually(ELECTION_TIMEOUT, || {

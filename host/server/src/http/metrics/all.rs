@@ -33,7 +33,7 @@ metrics! { CURRENT:
     LAST_BACKUP = Gauge "muster_last_backup_timestamp_seconds" []
         "When this node last sent a complete backup, in Unix seconds; absent if it has not since its start";
     RELOAD_SUCCESSFUL = Gauge "muster_last_reload_successful" []
-        "1 unless the latest reload of the settings and certificates (SIGHUP) failed";
+        "1 unless the latest reload of the settings and certificates (SIGHUP) failed, or needs a restart";
     LOG_HELD = Counter "muster_log_held_lines_total" []
         "Repeated log lines of the Raft library that were suppressed";
 

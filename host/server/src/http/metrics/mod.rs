@@ -198,7 +198,8 @@ fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &DurableStatus)
     scrape.add_single(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
     scrape.add_single(&all::WRITES_POSSIBLE, u8::from(durable.writable));
     scrape.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
-    scrape.add_single(&all::RELOAD_SUCCESSFUL, u8::from(status.reload.failure().is_none()));
+    let is_reloaded = status.reload.failure().is_none() && status.pending_restart.failure().is_none();
+    scrape.add_single(&all::RELOAD_SUCCESSFUL, u8::from(is_reloaded));
     scrape.add_single(&all::LOG_HELD, log_dedup::suppressed());
 }
 

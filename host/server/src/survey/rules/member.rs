@@ -42,6 +42,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         disk(name, status),
         lookup(member),
         reload(name, status),
+        pending_restart(name, status),
         late_checks(name, status),
     ];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
@@ -241,6 +242,13 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
     let advice =
         "it keeps the previous values, but may not start again; fix the error in its log, and send SIGHUP";
     Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
+}
+
+fn pending_restart(name: &str, status: &StatusReport) -> Option<Problem> {
+    let keys = Some(status.pending_restart.join(", ")).filter(|keys| !keys.is_empty())?;
+    let what = format!("changed settings of {name} are not in effect: {keys}");
+    let advice = "restart it, or undo the change and reload it";
+    Some(Problem::of_member(Code::RestartPending, name, what, advice).with_detail(Some(&keys)))
 }
 
 fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
