@@ -28,6 +28,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ("helm-chart.md", "helm ", NEEDS_KUBERNETES),
     ("helm-chart.md", "kubectl ", NEEDS_KUBERNETES),
     ("helm-chart.md", "offline ", NEEDS_KUBERNETES),
+    (
+        "service-discovery.md",
+        "muster instance drain 10.0.0.6",
+        "restarts an application; the suite `bindings` does that",
+    ),
     ("performance.md", "cargo install", "takes more than an hour; the suite `bench` runs the short form"),
 ];
 

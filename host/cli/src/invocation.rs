@@ -132,7 +132,7 @@ mod tests {
         for (line, expected) in [
             ("start", "subcommand exists: 'serve'"),
             ("-n dev config publish a.yaml", "subcommand exists: 'set'"),
-            ("service check web HTTP --readiness", "`muster check bind TYPE --service NAME --readiness`"),
+            ("service check web HTTP --allow-empty", "`muster check bind TYPE --service NAME --allow-empty`"),
             ("service check web HTTP --intervall 5s", "'--interval'"),
             ("service check web --reset --rise 2", "cannot be used with"),
         ] {

@@ -22,8 +22,10 @@ pub(crate) fn rows(
 
 fn describe(overrides: &InstanceOverrides, registered: &InstanceValues) -> Vec<String> {
     let line = |name: &str, value: &str, own: &str| format!("{name} {value} (the client registered {own})");
-    let enabled =
-        overrides.enabled.map(|enabled| line("enabled", yes_or_no(enabled), yes_or_no(registered.enabled)));
+    let enabled = overrides.enabled.map(|enabled| {
+        let value = if overrides.drained { "no, drained" } else { yes_or_no(enabled) };
+        line("enabled", value, yes_or_no(registered.enabled))
+    });
     let weight =
         overrides.weight.map(|weight| line("weight", &weight.to_string(), &registered.weight.to_string()));
     let metadata = overrides.metadata.iter().map(|(key, value)| {

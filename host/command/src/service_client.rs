@@ -39,12 +39,6 @@ impl Request {
         Self::SaveService { state: state.clone(), exists }
     }
 
-    /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`
-    /// unless `check` sets it.
-    pub fn set_check(state: &ServiceContents, cluster: &str, check: &ClusterSettings) -> Self {
-        Self::replace_check(cluster, &with_stored_metadata(state, cluster, check))
-    }
-
     /// Sets the check and the metadata of a service cluster.
     pub fn replace_check(cluster: &str, check: &ClusterSettings) -> Self {
         Self::ReplaceCheck { cluster: cluster.to_owned(), check: check.clone() }
@@ -82,15 +76,23 @@ impl Request {
     }
 }
 
-/// Adds the stored metadata of a service cluster to that of `check`.
+/// Adds the stored metadata of a service cluster to that of `check`. A first check gets the default options
+/// too, if the node `supports_readiness`.
 pub fn with_stored_metadata(
     state: &ServiceContents,
     cluster: &str,
     check: &ClusterSettings,
+    supports_readiness: bool,
 ) -> ClusterSettings {
     let stored = state.check(cluster).filter(|current| current.is_stored());
     let kept = stored.into_iter().flat_map(|stored| &stored.metadata).map(|(key, value)| (&**key, &**value));
-    ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() }
+    let check = ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() };
+    if supports_readiness && lacks_own_check(state, cluster) { check.with_default_options() } else { check }
+}
+
+/// Returns whether a service cluster has no stored check, or `NONE`.
+pub fn lacks_own_check(state: &ServiceContents, cluster: &str) -> bool {
+    state.check(cluster).is_none_or(|current| !current.is_stored() || current.kind() == "NONE")
 }
 
 /// Sends requests about one service.

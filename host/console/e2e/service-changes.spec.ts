@@ -58,7 +58,10 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await setCheck('/theirs');
   await page.getByRole('button', { name: 'Save check' }).click();
   await expect(path).toHaveValue('/theirs');
-  expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ metadata: KEEP });
+  expect(await api('GET', DETAIL, { serviceName })).toMatchObject({
+    metadata: KEEP,
+    clusters: [{ metadata: { 'muster.check.readiness': 'hold-back', 'muster.check.hide-failing': 'true' } }],
+  });
   await expect
     .poll(() => api('GET', '/v3/admin/muster/explain', instance))
     .toMatchObject({ profile: { fall: { value: 5 }, minInterval: { value: 7000 }, maxInterval: { value: 7000 } } });
@@ -72,7 +75,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await expect(setCheck('/', { expectedVersion: 'outdated' })).rejects.toThrow('have changed since they were read');
   await expect(setCheck('/', { metadata: 'muster.check.interval-ms=1' })).rejects.toThrow('from 1000 to 3600000');
 
-  await page.getByText('More settings').click();
+  await expect(page.getByLabel('Hold new instances back')).not.toBeChecked();
   await page.getByLabel('Hide failing instances from clients').check();
   await page.getByRole('button', { name: 'Save check' }).click();
   await expect

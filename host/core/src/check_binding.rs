@@ -2,8 +2,9 @@
 
 use crate::cluster::owner::hash;
 use crate::instance::Instance;
+use crate::readiness::{KEY_READINESS, Readiness};
 use crate::scope::{Names, Scope};
-use crate::service::{CheckerSettings, ClusterSettings};
+use crate::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
 use crate::validate::{self, InvalidParam};
 use crate::wildcard::WildcardPattern;
 use arcstr::ArcStr;
@@ -208,7 +209,7 @@ pub struct BoundCheck {
     pub port_key: Option<String>,
     /// Whether failures hide ephemeral instances even if none passes.
     pub allow_empty: bool,
-    /// Whether a newcomer gets no calls until its first pass.
+    /// Whether it has [`Readiness::Full`]. If not, `settings` decide.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub readiness: bool,
     /// The protection threshold, 0 to 1, of those of its services whose own is not above 0.
@@ -217,6 +218,31 @@ pub struct BoundCheck {
 }
 
 impl BoundCheck {
+    /// Returns how it treats newcomers.
+    pub fn effective_readiness(&self) -> Readiness {
+        if self.readiness { Readiness::Full } else { self.settings.readiness() }
+    }
+
+    /// Sets its options to the requested ones, or else to those of the `stored` check that it replaces.
+    #[must_use]
+    pub fn with_options(
+        self,
+        readiness: Option<bool>,
+        hide_failing: Option<bool>,
+        stored: Option<&Self>,
+    ) -> Self {
+        let stored = stored.filter(|_| !self.settings.checker.is_none());
+        let kept = |key| Some((key, stored?.settings.metadata.get(key)?));
+        let kept =
+            kept(KEY_READINESS).filter(|_| readiness.is_none()).into_iter().chain(kept(KEY_HIDE_FAILING));
+        let metadata = self.settings.metadata.iter().chain(kept).collect();
+        Self {
+            settings: ClusterSettings { metadata, ..self.settings }.with_flag(KEY_HIDE_FAILING, hide_failing),
+            readiness: readiness.unwrap_or_else(|| stored.is_some_and(|stored| stored.readiness)),
+            ..self
+        }
+    }
+
     fn probe(&self) -> (&CheckerSettings, Option<u16>, Option<&str>) {
         (&self.settings.checker, self.settings.port(), self.port_key.as_deref())
     }

@@ -1,6 +1,7 @@
 //! The state of an instance's health check, which all members know. `host/README.md` has the steps.
 
 use crate::ids::{ClientId, ServiceKey};
+use crate::readiness::Readiness;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -81,7 +82,7 @@ impl Revisions {
 pub(crate) struct Coverage {
     /// Changes whenever earlier verdicts say nothing about the check.
     pub revision: ArcStr,
-    pub readiness: bool,
+    pub readiness: Readiness,
     /// Whether lists omit the instance while it fails.
     pub hides_failures: bool,
     /// Whether the service declares that it has one primary.
@@ -90,14 +91,20 @@ pub(crate) struct Coverage {
     pub protect_threshold: f32,
 }
 
+impl Coverage {
+    pub(crate) fn holds_back(&self) -> bool {
+        self.readiness != Readiness::Off
+    }
+}
+
 /// An address that was not listed when it registered.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Newcomer {
     /// The revision of its check at that time, or the last one that it has failed.
     pub revision: ArcStr,
-    /// Whether its check had `--readiness` at that time.
+    /// Whether its check held back newcomers at that time.
     pub readiness: bool,
-    /// Whether a probe has failed. Only recorded under `--readiness`.
+    /// Whether a probe has failed. Only recorded if so.
     pub has_failed: bool,
     /// The code and message of that probe, separated by a space.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,10 +208,16 @@ impl CheckDetails {
         self.newcomer.is_some() && self.local.coverage.is_some()
     }
 
-    /// Returns whether it is a newcomer whose check had `--readiness` when it arrived, and still has.
+    /// Returns whether it is a newcomer whose check held back newcomers when it arrived, and still does.
     pub fn awaits_readiness(&self) -> bool {
         self.newcomer.as_ref().is_some_and(|newcomer| newcomer.readiness)
-            && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness)
+            && self.local.coverage.as_ref().is_some_and(Coverage::holds_back)
+    }
+
+    /// Returns whether it is such a newcomer, and has the whole [`STARTUP_PERIOD`] before it can fail.
+    pub(crate) fn has_startup_period(&self) -> bool {
+        self.awaits_readiness()
+            && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness == Readiness::Full)
     }
 
     /// Returns whether its service has one primary, and it may be a replica.
@@ -213,7 +226,7 @@ impl CheckDetails {
         self.local.is_role_unknown || (has_single_primary && self.passed.is_empty())
     }
 
-    /// Returns whether it is a newcomer under `--readiness` that has failed a probe of its current check.
+    /// Returns whether it is a newcomer that awaits readiness, and has failed a probe of its current check.
     pub(crate) fn is_known_unready(&self) -> bool {
         self.newcomer.as_ref().is_some_and(|new| new.has_failed && self.revision() == Some(&new.revision))
     }
@@ -325,7 +338,7 @@ pub enum Finding {
         /// Whether the verdict reports a role.
         has_role: bool,
     },
-    /// A newcomer under `--readiness` has failed a probe.
+    /// A newcomer that awaits readiness has failed a probe.
     NotReady {
         /// The revision of the check.
         revision: ArcStr,

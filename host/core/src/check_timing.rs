@@ -21,7 +21,7 @@ pub const FALL: Key = ("muster.check.fall", 1..=1_000);
 /// All keys.
 pub const KEYS: [Key; 4] = [INTERVAL, TIMEOUT, RISE, FALL];
 
-/// The default interval of a binding with `--readiness`, in milliseconds.
+/// The default interval of a check with `--readiness`, in milliseconds.
 pub const READINESS_INTERVAL: u32 = 5_000;
 /// Its default timeout, in milliseconds.
 pub const READINESS_TIMEOUT: u32 = 3_000;

@@ -191,6 +191,9 @@ pub struct Overlay {
     /// Published facts of the instance's health check, by metadata key. Operators' updates keep them.
     #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub facts: Metadata,
+    /// The date of its drain, which disables it whatever `enabled` says. Operators' updates keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<Millis>,
 }
 
 /// Overlay key for the result of an active check of an ephemeral instance, which overrides the client's
@@ -215,6 +218,11 @@ impl Overlay {
         self.metadata.get(KEY_CHECKED).is_some_and(|found| found == CHECK_FAILED)
     }
 
+    /// Returns the flag that replaces the published one.
+    pub fn effective_enabled(&self) -> Option<bool> {
+        self.drain.map(|_| false).or(self.enabled)
+    }
+
     /// Returns the record of an ephemeral instance with the committed verdicts.
     fn check_record(&self, instance: &Instance) -> CheckRecord {
         if !self.is_failed() {
@@ -236,7 +244,7 @@ impl Overlay {
             merged.healthy &= !self.is_failed();
             merged.check = self.check_record(instance);
         }
-        merged.enabled = self.enabled.unwrap_or(merged.enabled);
+        merged.enabled = self.effective_enabled().unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
         if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {
             let visible = self.metadata.iter().filter(|(key, _)| !VERDICT_KEYS.contains(key));

@@ -5,6 +5,7 @@ use crate::facts::FactSelection;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::plugin::Target;
+use crate::readiness::Readiness;
 use crate::service::ClusterSettings;
 use serde::Serialize;
 use std::sync::Arc;
@@ -69,6 +70,11 @@ impl SelectedCheck {
     /// Returns the options of its binding, if it has one.
     pub fn bound(&self) -> Option<&BoundCheck> {
         self.binding.as_ref()?.stored.check.as_ref()
+    }
+
+    /// Returns how it treats newcomers.
+    pub fn readiness(&self) -> Readiness {
+        self.bound().map_or_else(|| self.settings.readiness(), BoundCheck::effective_readiness)
     }
 
     /// Returns the port at which it probes `instance`.

@@ -1,6 +1,7 @@
 //! Stored service metadata: protection threshold, selector, metadata and service cluster settings.
 
 use crate::instance::Metadata;
+use crate::readiness::{HOLD_BACK, KEY_READINESS, Readiness};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -144,6 +145,31 @@ impl ClusterSettings {
         Self { metadata: others.chain(hides.then_some((KEY_HIDE_FAILING, "true"))).collect(), ..self }
     }
 
+    /// Returns the value of [`KEY_HIDE_FAILING`].
+    pub fn hide_failing(&self) -> Option<bool> {
+        self.metadata.get(KEY_HIDE_FAILING)?.parse().ok()
+    }
+
+    /// Returns the value of [`KEY_READINESS`].
+    pub fn readiness(&self) -> Readiness {
+        Readiness::from_value(self.metadata.get(KEY_READINESS))
+    }
+
+    /// Adds the options of a first check that are not set: it holds back newcomers, and hides failures.
+    #[must_use]
+    pub fn with_default_options(self) -> Self {
+        let defaults = [(KEY_READINESS, HOLD_BACK), (KEY_HIDE_FAILING, "true")];
+        let defaults = defaults.into_iter().filter(|_| !self.checker.is_none());
+        Self { metadata: defaults.chain(self.metadata.iter()).collect(), ..self }
+    }
+
+    /// Sets a metadata key, unless `value` is `None`.
+    #[must_use]
+    pub fn with_flag(self, key: &str, value: Option<bool>) -> Self {
+        let pair = value.map(|value| (key, if value { "true" } else { "false" }));
+        Self { metadata: self.metadata.iter().chain(pair).collect(), ..self }
+    }
+
     /// Returns the value of [`KEY_BATCHES`].
     pub fn batches(&self) -> Option<bool> {
         self.metadata.get(KEY_BATCHES)?.parse().ok()
@@ -152,8 +178,7 @@ impl ClusterSettings {
     /// Sets [`KEY_BATCHES`], unless `batches` is `None`.
     #[must_use]
     pub fn with_batches(self, batches: Option<bool>) -> Self {
-        let pair = batches.map(|batches| (KEY_BATCHES, if batches { "true" } else { "false" }));
-        Self { metadata: self.metadata.iter().chain(pair).collect(), ..self }
+        self.with_flag(KEY_BATCHES, batches)
     }
 }
 

@@ -119,7 +119,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &[];
+const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -226,6 +226,17 @@ mod tests {
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
+        }
+    }
+
+    #[test]
+    fn the_newest_commands_need_an_upgraded_cluster() {
+        let service = || ServiceKey::new("", "", "orders");
+        let drain = Command::Drain { service: service(), metadata_id: "a".into(), at: Millis(1) };
+        let end = Command::EndDrain { service: service(), metadata_id: "a".into(), at: Millis(1) };
+        let audited = AuditedCommand { entry: entry(), command: Some(drain.clone()) };
+        for command in [drain, end, Command::Audited(Box::new(audited))] {
+            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }
 

@@ -10,6 +10,7 @@ use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::instance::{KEY_WARNING, Metadata};
 use muster_core::name_rules::NameRules;
+use muster_core::readiness::KEY_READINESS;
 use muster_core::service::{CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, MAX_CHECKER_BYTES};
 use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,18 @@ pub struct Declarations {
     /// The tables `[[service]]`.
     pub services: Vec<DeclaredService>,
     /// The tables `[[binding]]`.
-    pub bindings: BTreeMap<BindingScope, BoundCheck>,
+    pub bindings: BTreeMap<BindingScope, DeclaredBinding>,
+}
+
+/// A declared binding. `None` leaves the current value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeclaredBinding {
+    /// Its check, without these options.
+    pub check: BoundCheck,
+    /// Whether it has `--readiness`.
+    pub readiness: Option<bool>,
+    /// Whether lists omit failing instances.
+    pub hide_failing: Option<bool>,
 }
 
 /// A declared service. `None` leaves the current value.
@@ -93,7 +105,7 @@ pub fn parse(file: &str, text: &str) -> Result<Declarations, SettingsProblems> {
     let mut bindings = BTreeMap::new();
     root.list("binding", |section| {
         let scope = binding_scope(section, &namespace, group.as_deref().unwrap_or(ANY));
-        if bindings.insert(scope.clone(), bound_check(section, Path::new(file))).is_some() {
+        if bindings.insert(scope.clone(), binding(section, Path::new(file))).is_some() {
             section.problem("service", format!("{scope} already has a binding"));
         }
     });
@@ -197,21 +209,29 @@ fn service(
 }
 
 fn service_check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
-    let mut check = check(section, file).with_batches(section.optional("batches"));
+    let check = check(section, file).with_batches(section.optional("batches"));
     // An explicit `false` is kept, since it has to override the stored value.
-    let hides = section.optional("hide-failing").map(|hides: bool| if hides { "true" } else { "false" });
-    check.metadata = check.metadata.iter().chain(hides.map(|hides| (KEY_HIDE_FAILING, hides))).collect();
-    reject_without_check(section, &check, &[("hide-failing", check.hides_failing())]);
-    check
+    let [readiness, hide_failing] = options(section, &check);
+    check.with_flag(KEY_READINESS, readiness).with_flag(KEY_HIDE_FAILING, hide_failing)
 }
 
-/// Reports the `options` that are set although `check` probes nothing.
+/// Reads `readiness` and `hide-failing`.
+fn options(section: &mut SectionReader<'_>, check: &ClusterSettings) -> [Option<bool>; 2] {
+    ["readiness", "hide-failing"].map(|key| {
+        let value = section.optional(key);
+        reject_without_check(section, check, key, value == Some(true));
+        value
+    })
+}
+
+/// Reports an option that is set although `check` probes nothing.
 fn reject_without_check(
     section: &mut SectionReader<'_>,
     check: &ClusterSettings,
-    options: &[(&'static str, bool)],
+    key: &'static str,
+    is_set: bool,
 ) {
-    for (key, _) in options.iter().filter(|(_, is_set)| *is_set && check.checker.is_none()) {
+    if is_set && check.checker.is_none() {
         section.problem(key, "needs a check, but the type is NONE");
     }
 }
@@ -234,7 +254,7 @@ fn binding_scope(section: &mut SectionReader<'_>, namespace: &str, group: &str) 
     scope
 }
 
-fn bound_check(section: &mut SectionReader<'_>, file: &Path) -> BoundCheck {
+fn binding(section: &mut SectionReader<'_>, file: &Path) -> DeclaredBinding {
     let [interval, timeout] = [("interval", INTERVAL), ("timeout", TIMEOUT)].map(|(key, (_, range))| {
         let [min, max] = [*range.start(), *range.end()].map(|millis| Duration::from_millis(millis.into()));
         u32::try_from(section.optional_within(key, &(min..=max))?.as_millis()).ok()
@@ -243,17 +263,17 @@ fn bound_check(section: &mut SectionReader<'_>, file: &Path) -> BoundCheck {
         [("rise", RISE), ("fall", FALL)].map(|(key, (_, range))| section.optional_within(key, &range));
     let metadata = check_timing::to_metadata([interval, timeout, rise, fall]);
     let settings = ClusterSettings { metadata, ..check(section, file) };
-    let readiness = section.get("readiness", false);
+    let [readiness, hide_failing] = options(section, &settings);
     let threshold: Option<f64> = section.optional_within("protect-threshold", &(0.0..=1.0));
-    let options = [("readiness", readiness), ("protect-threshold", threshold.is_some())];
-    reject_without_check(section, &settings, &options);
-    BoundCheck {
+    reject_without_check(section, &settings, "protect-threshold", threshold.is_some());
+    let check = BoundCheck {
         settings,
         port_key: section.optional("port-key"),
         allow_empty: section.get("allow-empty", false),
-        readiness,
+        readiness: false,
         protect_threshold: threshold.map(|share| share as f32),
-    }
+    };
+    DeclaredBinding { check, readiness, hide_failing }
 }
 
 /// Reads a check, whose setting `script` may come from a file.

@@ -4,6 +4,7 @@ use crate::reader::nearest;
 use muster_core::check_timing::{FALL, INTERVAL, RISE, TIMEOUT};
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::instance::{KEY_COPY, KEY_WARNING, KEY_WARNINGS};
+use muster_core::readiness::KEY_READINESS;
 use muster_core::service::{
     KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT,
 };
@@ -19,7 +20,8 @@ const SERVICE_KEYS: &[&str] = &[
     KEY_SINGLE_PRIMARY,
     KEY_WARNINGS,
 ];
-const CLUSTER_KEYS: &[&str] = &[KEY_BATCHES, KEY_HIDE_FAILING, INTERVAL.0, TIMEOUT.0, RISE.0, FALL.0];
+const CLUSTER_KEYS: &[&str] =
+    &[KEY_BATCHES, KEY_HIDE_FAILING, KEY_READINESS, INTERVAL.0, TIMEOUT.0, RISE.0, FALL.0];
 
 /// Maximum number of warnings about one object.
 const MAX_WARNINGS: usize = 8;

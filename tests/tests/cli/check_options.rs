@@ -91,6 +91,40 @@ fn no_reader_gets_a_held_back_instance_as_healthy() {
 }
 
 #[test]
+fn every_first_check_holds_back_and_hides_with_the_usual_timing() {
+    let node = Node::with(quick());
+    let own = "[[service]]\nname = 'web'\nephemeral = true\n[[service.check]]\ntype = 'HTTP'";
+    let old = provider(&node, "DEFAULT", 200);
+    let profile = || {
+        let path = format!("/nacos/v3/admin/muster/explain?serviceName=web&ip=127.0.0.1&port={}", old.port);
+        let profile = &node.get(path).data()["profile"];
+        json!([profile["minInterval"]["value"], profile["maxInterval"]["value"], profile["timeout"]["value"]])
+    };
+    exits(&node, 0, "check bind HTTP --readiness=false");
+    let usual = profile();
+    exits(&node, 0, "check unbind");
+    for (set, file, remove) in [
+        ("check bind HTTP", "", "check unbind"),
+        ("service check web HTTP", "", "service check web --reset"),
+        ("apply services.toml", "[[binding]]\ntype = 'HTTP'", "check unbind"),
+        ("apply services.toml", own, "service check web --reset"),
+    ] {
+        write(&node, file);
+        exits(&node, 0, set);
+        wait_for_state(&node, &old, "passing");
+        let new = provider(&node, "DEFAULT", 503);
+        assert_eq!(listed(&node), as_healthy(&[&old]), "{set}");
+        wait_for_state(&node, &new, "failing");
+        assert_eq!((listed(&node), profile()), (as_healthy(&[&old]), usual.clone()), "{set}");
+        exits(&node, 0, &format!("instance deregister web {}", address(&new)));
+        exits(&node, 0, remove);
+    }
+    exits(&node, 0, "service check web HTTP --readiness");
+    exits(&node, 0, "service check web TCP");
+    assert_eq!(profile(), json!([5000, 5000, 3000]));
+}
+
+#[test]
 fn options_of_a_binding_are_validated_applied_shown_and_undone() {
     let node = Node::with(quick());
     let _target = provider(&node, "DEFAULT", 200);
@@ -109,8 +143,8 @@ fn options_of_a_binding_are_validated_applied_shown_and_undone() {
     write(&node, "[[binding]]\ntype = 'TCP'\nreadiness = true\nprotect-threshold = 0.3");
     prints(&node, 0, "apply services.toml", "TCP, readiness, protect-threshold 0.3");
     prints(&node, 0, "apply services.toml", "no changes");
-    exits(&node, 0, "check bind TCP");
-    assert!(!exits(&node, 0, "check list").contains("--readiness"));
+    exits(&node, 0, "check bind TCP --readiness=false --hide-failing=false");
+    prints(&node, 0, "check list", "TCP - --readiness=false --hide-failing=false check bind\n");
     exits(&node, 0, "check undo");
     prints(&node, 0, "check list", "--readiness --protect-threshold 0.3 check bind\n");
     prints(&node, 0, "service show web", "--readiness --protect-threshold 0.3\n");
@@ -151,7 +185,7 @@ fn zone_spills_over_although_its_failing_instances_are_omitted() {
 }
 
 #[test]
-fn own_check_hides_and_spares_persistent_instances_on_request() {
+fn own_check_hides_and_spares_persistent_instances() {
     let node = Node::with(quick());
     let [good, bad] = [200, 503].map(HttpTarget::open);
     for target in [&good, &bad] {
@@ -170,11 +204,11 @@ fn own_check_hides_and_spares_persistent_instances_on_request() {
         let marked = address(&bad) + "=false";
         eventually(DEADLINE, || ensure(listed(&node).contains(&marked), || format!("{:?}", listed(&node))));
     };
-    exits(&node, 0, "service check web HTTP");
+    exits(&node, 0, "service check web HTTP --hide-failing=false");
     wait_until_marked();
+    prints(&node, 0, "service show web", "--hide-failing=false");
     exits(&node, 0, "service check web --hide-failing");
     wait_for_list(&node, &[&good]);
-    prints(&node, 0, "service show web", "--hide-failing");
     good.set_status(503);
     wait_for_list(&node, &[&good, &bad]);
     good.set_status(200);

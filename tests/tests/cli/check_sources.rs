@@ -9,8 +9,6 @@ use muster_tests::{Config, Node};
 use serde_json::json;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-const READINESS_WARNING: &str = "get calls before their first pass";
-
 #[test]
 fn timing_of_a_service_check_applies_and_stays_until_a_reset() {
     let node = unchecked(Config::new());
@@ -60,31 +58,22 @@ fn list_has_every_check_with_its_source() {
 }
 
 #[test]
-fn every_command_that_ends_readiness_says_so() {
+fn omitted_options_keep_their_stored_values() {
     let node = Node::with(quick());
     let _target = provider(&node, "DEFAULT", 200);
-    let is_quiet = |line| !exits(&node, 0, line).contains(READINESS_WARNING);
-    assert!(
-        is_quiet("check bind TCP --readiness")
-            && is_quiet("check bind HTTP --service web --readiness --dry-run")
-    );
-    for line in ["check bind TCP --dry-run", "check bind TCP --service web --dry-run"] {
-        prints(&node, 0, line, "To keep it, bind with --readiness");
-    }
-    for line in ["service check web TCP --dry-run", "service check web TCP"] {
-        prints(&node, 0, line, "`muster check bind TYPE -n public --service web --readiness`");
-    }
-    assert!(is_quiet("service check web HTTP") && is_quiet("service check web --reset"));
-    for file in [
-        "[[binding]]\ntype = 'HTTP'",
-        "[[service]]\nname = 'web'\nephemeral = true\n[[service.check]]\ntype = 'TCP'",
-    ] {
+    let own = "[[service]]\nname = 'web'\nephemeral = true\n[[service.check]]\ntype = 'TCP'";
+    for (command, file) in [("check bind", "[[binding]]\ntype = 'TCP'"), ("service check web", own)] {
         write(&node, file);
-        prints(&node, 0, "apply services.toml --dry-run", READINESS_WARNING);
+        for (flags, shown) in [
+            ("--readiness --hide-failing", "--readiness"),
+            ("--readiness=false --hide-failing=false", "--readiness=false --hide-failing=false"),
+        ] {
+            exits(&node, 0, &format!("{command} TCP {flags}"));
+            exits(&node, 0, &format!("{command} HTTP"));
+            exits(&node, 0, "apply services.toml");
+            prints(&node, 0, "service show web", &format!("{shown}\n"));
+        }
     }
-    prints(&node, 0, "check unbind", READINESS_WARNING);
-    assert!(is_quiet("check undo"));
-    prints(&node, 0, "check undo", READINESS_WARNING);
 }
 
 #[test]

@@ -2,8 +2,10 @@
 
 use super::approval::muster;
 use super::naming::{exits, prints, unchecked};
+use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, start_with_auth};
-use muster_tests::{Config, Node, Request};
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Grpc, Node, Request, eventually};
 use serde_json::json;
 
 /// Returns the addresses that a consumer gets.
@@ -49,6 +51,68 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
     node.post("/nacos/v1/ns/instance?serviceName=sick&ip=127.0.0.7&port=80&ephemeral=false&healthy=false")
         .ok();
     prints(&node, 1, "instance drain 127.0.0.7", "no healthy instance left: sick");
+}
+
+#[test]
+fn a_drain_and_the_flag_of_an_operator_are_independent() {
+    let node = unchecked(Config::new());
+    for address in ["127.0.0.5:80", "127.0.0.5:81", "127.0.0.6:80"] {
+        exits(&node, 0, &format!("instance register web {address}"));
+    }
+    let update = |values: &str| {
+        node.put(format!(
+            "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false&{values}"
+        ))
+        .ok();
+    };
+    exits(&node, 0, "instance disable web 127.0.0.5:81");
+    exits(&node, 0, "instance drain 127.0.0.5");
+    update("weight=2");
+    exits(&node, 0, "instance reset web 127.0.0.5:80 --only weight");
+    prints(&node, 0, "instance show web 127.0.0.5:80", "enabled no, drained");
+    assert_eq!(listed(&node, "web"), ["127.0.0.6:80"]);
+    let remedy = "127.0.0.5:81 in web stays disabled, as an operator set it. To enable it, run `muster instance enable";
+    prints(&node, 0, "instance drain 127.0.0.5 --undo", remedy);
+    let enabled = ["127.0.0.5:80", "127.0.0.6:80"];
+    assert_eq!(listed(&node, "web"), enabled);
+    // Without a mark, the flag may be a drain of the previous release.
+    prints(&node, 1, "instance drain 127.0.0.5 --undo", "1 of 2 stay disabled without the mark of a drain");
+
+    let ends: [&dyn Fn(); 3] = [
+        &|| drop(exits(&node, 0, "instance enable web 127.0.0.5:80")),
+        &|| drop(exits(&node, 0, "instance reset web 127.0.0.5:80")),
+        &|| update("enabled=true"),
+    ];
+    for end in ends {
+        prints(&node, 0, "instance drain 127.0.0.5:80", "Disabled 127.0.0.5:80 in web");
+        end();
+        assert_eq!(listed(&node, "web"), enabled);
+    }
+}
+
+#[test]
+fn the_next_process_is_enabled_although_the_drained_one_never_deregistered() {
+    let node = unchecked(Config::new());
+    let start = || {
+        let client = Grpc::connect(node.grpc()).set_up(SETUP);
+        let instance = json!({"ip": "127.0.0.5", "port": 80});
+        let request = json!({
+            "groupName": "DEFAULT_GROUP", "serviceName": "web", "type": "registerInstance", "instance": instance,
+        });
+        client.call("InstanceRequest", &request.to_string()).ok("InstanceResponse");
+        client
+    };
+    let old = start();
+    exits(&node, 0, "instance drain 127.0.0.5 --force");
+    drop(old);
+    eventually(super::DEADLINE, || {
+        let host = node.get("/nacos/v3/admin/muster/address?ip=127.0.0.5").data();
+        ensure(host["instances"] == json!([]), || host.to_string())
+    });
+    let _new = start();
+    eventually(super::DEADLINE, || {
+        ensure(listed(&node, "web") == ["127.0.0.5:80"], || "it is disabled".into())
+    });
 }
 
 #[test]

@@ -46,6 +46,7 @@ fn a_broken_release_fails_the_wait_and_replaces_nothing_until_it_passes() {
     targets[1].set_status(200);
     let second = start(&node, &format!("instance wait web {new}"));
     wait_for_output(&second, "passes its check, but is disabled");
+    exits(&node, 0, &format!("instance wait web {new} --allow-disabled"));
     exits(&node, 0, &format!("instance enable web {new}"));
     wait_for_output(&second, "is ready");
     exits(&node, 0, &format!("instance drain {old}"));

@@ -1,10 +1,13 @@
 //! The leader decides drains one at a time, whichever members receive them.
 
 use muster_tests::cli::muster_at;
+use muster_tests::node::binary;
 use muster_tests::observe::{ELECTION_TIMEOUT, ports_strong, wait_all_up, wait_for_leader};
 use muster_tests::requests::register;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, eventually};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Barrier;
 
 fn start() -> Cluster {
@@ -41,6 +44,79 @@ fn simultaneous_drains_through_all_members_leave_one_instance() {
             assert_eq!(ports_strong(cluster.node(0), service), [statuses[5].1]);
         }
     }
+}
+
+/// Runs the commands and the file of a team that has used the previous release.
+fn run_scripts(cluster: &Cluster, program: &Path) {
+    let node = cluster.node(0);
+    let file = node.directory().join("services.toml");
+    let declarations = "[[service]]\nname = 'declared'\ncheck = [{ type = 'TCP' }]\n\
+                        [[binding]]\nservice = 'plain-*'\ntype = 'TCP'\n\
+                        [[binding]]\nservice = 'ready-*'\ntype = 'TCP'\nreadiness = true";
+    std::fs::write(&file, declarations).expect("written");
+    for line in [
+        "check bind TCP --service a-*",
+        "check bind TCP --service b-* --readiness",
+        "check bind TCP --service c-* --instances persistent",
+        "service check db TCP --cluster A",
+        "service check db TCP --cluster B --hide-failing",
+        "service check db TCP --cluster C --hide-failing=false",
+        &format!("apply {}", file.display()),
+    ] {
+        let server = format!("http://{}", node.addr);
+        let output = Command::new(program).args(line.split(' ')).args(["--server", &server]).output();
+        let output = output.expect("it starts");
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs the last release, which `tests/run upgrade` builds"]
+fn drains_and_checks_keep_their_meaning_throughout_a_rolling_upgrade() {
+    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+    let release = PathBuf::from(std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade"));
+    let mut cluster = Cluster::start_with(3, |config| {
+        config.text("health", "first-delay", "1h").with_program(Some(release.clone()))
+    });
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    (1..=3).for_each(|port| register(cluster.node(0), "db", "127.0.0.1", port, "&ephemeral=false"));
+    run_scripts(&cluster, &release);
+    let run = |cluster: &Cluster, expected: i32, line: &str| {
+        let (code, output) = muster_at(cluster.node(0), &line.split(' ').collect::<Vec<_>>());
+        assert_eq!(code, Some(expected), "{line}: {output}");
+        output
+    };
+    let assert_enabled = |cluster: &Cluster, expected: &[u64]| {
+        cluster.all().for_each(|node| assert_eq!(ports_strong(node, "db"), expected));
+    };
+    for member in 0..3 {
+        if member == 2 {
+            run(&cluster, 0, "instance drain 127.0.0.1:1");
+            assert_enabled(&cluster, &[2, 3]);
+            run(&cluster, 0, "instance drain 127.0.0.1:1 --undo");
+            run(&cluster, 0, "instance drain 127.0.0.1:2");
+            run(&cluster, 0, "check bind TCP --service mixed-*");
+            run(&cluster, 0, "service check db TCP --cluster MIXED");
+            run(&cluster, 1, "service check db TCP --cluster MIXED --readiness");
+        }
+        cluster.upgrade(member);
+        cluster.wait_all_ready();
+        wait_for_leader(&cluster, 3);
+        wait_all_up(&cluster);
+        let audit = || cluster.node(0).get("/nacos/v3/admin/muster/audit").data();
+        let before = audit();
+        assert!(before.to_string().contains("check binding"), "{before}");
+        run_scripts(&cluster, Path::new(&binary()));
+        run_scripts(&cluster, &release);
+        assert_eq!(audit(), before, "a repetition has changed something");
+    }
+    let checks = run(&cluster, 0, "check list");
+    let mixed: Vec<_> = checks.lines().filter(|line| line.to_lowercase().contains("mixed")).collect();
+    assert!(mixed.len() == 2 && mixed.iter().all(|line| line.contains("--readiness=false")), "{checks}");
+    run(&cluster, 0, "instance drain 127.0.0.1:1");
+    assert!(run(&cluster, 1, "instance drain 127.0.0.1 --undo").contains("127.0.0.1:2 in db stays disabled"));
+    assert_enabled(&cluster, &[1, 3]);
 }
 
 #[test]

@@ -19,6 +19,9 @@ types! {
 
     /// Disable the instances at an address in all services, if each has a replacement.
     ///
+    /// The drain of an ephemeral instance ends when its address leaves the list. To end one sooner, remove
+    /// the override `drain`.
+    ///
     /// The leader decides one drain at a time. Returns 409 if it refuses, and 422 if the address has no
     /// instance or may keep an enabled one: a copy, or one that the caller may not read or change. After 422
     /// or a server error, some may be disabled. It is safe to repeat. For a dry run, get the address.
@@ -50,6 +53,9 @@ types! {
         pub instances: Vec<AddressInstance>,
         /// The reasons for which a drain would be refused now.
         pub drain_refusals: Vec<DrainRefusal>,
+        /// Whether a drain gets a mark of its own. Until all members run 0.10.0, it overrides `enabled`.
+        #[serde(default)]
+        pub marks_drains: bool,
     }
 
     pub struct AddressInstance {
@@ -74,15 +80,20 @@ impl AddressInstance {
         self.instance.origin.as_ref().is_some_and(|origin| origin.source.is_some())
     }
 
-    /// Returns whether an override disables it.
+    /// Returns whether it has the mark of a drain.
     pub fn is_drained(&self) -> bool {
+        self.instance.overrides.as_ref().is_some_and(|set| set.drained)
+    }
+
+    /// Returns whether a drain or another override disables it.
+    pub fn is_disabled_by_operator(&self) -> bool {
         self.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false))
     }
 
     /// An instance that its client has disabled needs the override too, because the client may enable it
     /// again. A copied one gets none, because the override would outlast the drain in its source.
     pub fn needs_drain(&self) -> bool {
-        !self.is_drained() && !self.is_copied()
+        !self.is_disabled_by_operator() && !self.is_copied()
     }
 
     /// An unhealthy instance counts too: a binding or the protection threshold may keep it in use.

@@ -84,13 +84,17 @@ types! {
         pub timeout_millis: Option<u32>,
         pub rise: Option<u32>,
         pub fall: Option<u32>,
-        /// Hide failing ephemeral instances even if none of their service passes.
+        /// Hide failing instances even if none of their service passes.
         #[serde(default)]
         pub allow_empty: bool,
-        /// Give a new instance no calls until its first pass. The interval then defaults to 5 s, and the
-        /// timeout to 3 s.
-        #[serde(default, skip_serializing_if = "is_default")]
-        pub readiness: bool,
+        /// Whether a new instance gets no calls until its first pass. With `true`, the interval defaults to
+        /// 5 s, and the timeout to 3 s. Default: as stored; a first check holds back, with the usual timing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub readiness: Option<bool>,
+        /// Whether lists omit failing instances. Default: as stored, and `true` for a first check.
+        /// A response has it beside the check.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub hide_failing: Option<bool>,
         /// The protection threshold, 0 to 1, of the services whose own is 0.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub protect_threshold: Option<f64>,
@@ -102,6 +106,12 @@ types! {
         pub check: Option<CheckDefinition>,
         /// The check that an undo restores. Null if an undo removes the binding.
         pub previous: Option<CheckDefinition>,
+        /// Whether `check` gives a new instance no calls until its first pass, with or without `readiness`.
+        #[serde(default)]
+        pub holds_back: bool,
+        /// Whether `check` has lists omit failing instances. If absent, they omit the ephemeral ones.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub hide_failing: Option<bool>,
         /// Whether the caller may change it.
         pub writable: bool,
     }
@@ -111,10 +121,6 @@ types! {
         pub exists: bool,
         /// Whether that check equals the compared one.
         pub stored: bool,
-        /// Whether it lacks `readiness`, and replaces a binding that has it, entirely or for some instances.
-        /// Absent if not.
-        #[serde(default, skip_serializing_if = "is_default")]
-        pub ends_readiness: bool,
         /// The number of bindings that can still be added.
         #[serde(default)]
         pub room: Option<usize>,
@@ -192,7 +198,8 @@ impl From<&BoundCheck> for CheckDefinition {
             rise,
             fall,
             allow_empty: *allow_empty,
-            readiness: *readiness,
+            readiness: readiness.then_some(true),
+            hide_failing: None,
             protect_threshold: protect_threshold.map(decimal),
         }
     }

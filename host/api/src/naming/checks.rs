@@ -39,6 +39,9 @@ types! {
     pub struct ValidatedCheck {
         /// Whether the checker equals the stored one.
         pub stored: bool,
+        /// Whether all members know the metadata `muster.check.readiness`.
+        #[serde(default)]
+        pub supports_readiness: bool,
         /// Likely mistakes in the settings. Absent if there are none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<String>,
@@ -68,7 +71,7 @@ types! {
         pub service_name: Option<String>,
         /// Default: `DEFAULT`.
         pub cluster_name: Option<String>,
-        /// Gives the `defaultTiming` of a binding with `readiness`.
+        /// Gives the `defaultTiming` of a check with `readiness`.
         pub readiness: Option<bool>,
     }
 
@@ -114,7 +117,8 @@ types! {
         pub facts: Vec<String>,
         /// The facts that are exported as metrics.
         pub metrics: Vec<String>,
-        /// Whether its binding gives a new instance no calls until its first pass.
+        /// Whether it has `--readiness`. With the metadata `muster.check.readiness=hold-back`, it holds back
+        /// new instances too.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub readiness: bool,
         /// The protection threshold of its binding, which applies if that of the service is 0.

@@ -82,8 +82,8 @@ types! {
     pub struct RemoveOverrides {
         #[serde(flatten)]
         pub instance: InstanceParams,
-        /// Any of `enabled`, `weight` and `metadata`, separated by commas. Default: all.
-        /// It must not be blank.
+        /// Any of `enabled`, `drain`, `weight` and `metadata`, separated by commas. `enabled` includes
+        /// `drain`. Default: all. It must not be blank.
         pub fields: Option<String>,
     }
 

@@ -114,8 +114,12 @@ types! {
     /// The values that operators set, which take precedence over the registered ones.
     #[derive(Default)]
     pub struct InstanceOverrides {
+        /// It is `false` during a drain.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub enabled: Option<bool>,
+        /// Whether the instance has the mark of a drain.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub drained: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub weight: Option<f64>,
         #[serde(default, skip_serializing_if = "Pairs::is_empty")]
@@ -230,7 +234,12 @@ impl From<&Instance> for InstanceValues {
 
 impl From<&Overlay> for InstanceOverrides {
     fn from(overlay: &Overlay) -> Self {
-        Self { enabled: overlay.enabled, weight: overlay.weight, metadata: pairs(&overlay.metadata) }
+        Self {
+            enabled: overlay.effective_enabled(),
+            drained: overlay.drain.is_some(),
+            weight: overlay.weight,
+            metadata: pairs(&overlay.metadata),
+        }
     }
 }
 

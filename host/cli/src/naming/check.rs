@@ -10,7 +10,7 @@ use crate::arguments::{non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::plugin::warn_of_missing_checks;
-use crate::{Failure, exit, print_line, runtime, warn};
+use crate::{Failure, exit, print_line, runtime};
 use muster_api::naming::{
     BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, PlannedChecks, UnbindCheck,
     UndoCheckBinding,
@@ -24,9 +24,11 @@ use std::collections::BTreeMap;
 pub(crate) enum Command {
     /// Check the applications of a namespace or a pattern, including later ones
     ///
-    /// Replaces the binding with the same scope. It first probes the instances and prints what would change.
-    /// A service's own check takes precedence, and then the most specific binding or rule. Example: muster
-    /// check bind HTTP path=/actuator/health -n prod --readiness
+    /// A new instance gets no calls until its first pass, and a failing one none while another passes.
+    /// Replaces the binding with the same scope, but keeps --readiness and --hide-failing unless you pass
+    /// them. It first probes the instances and prints what would change. A service's own check takes
+    /// precedence, and then the most specific binding or rule. Example: muster check bind HTTP
+    /// path=/actuator/health -n prod
     Bind(Box<BindArgs>),
     /// List every check in effect, with its source
     ///
@@ -99,14 +101,18 @@ pub(crate) struct BindArgs {
     port_key: Option<String>,
     #[command(flatten)]
     timing: TimingArgs,
-    /// Give a new instance no calls until its first pass; --interval then defaults to 5s, and --timeout to 3s
-    #[arg(long)]
-    readiness: bool,
+    /// Give a new instance 2 minutes to start; --interval then defaults to 5s, and --timeout to 3s. With
+    /// =false, it gets calls before its first pass
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    readiness: Option<bool>,
+    /// With =false, mark failing instances as unhealthy, instead of leaving them out of the lists
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    hide_failing: Option<bool>,
     /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy; for services whose
     /// own threshold is 0
     #[arg(long, value_name = "SHARE", value_parser = share)]
     protect_threshold: Option<f64>,
-    /// Hide failing ephemeral instances even if none of their service passes
+    /// Hide failing instances even if none of their service passes
     #[arg(long)]
     allow_empty: bool,
     /// Bind even if a healthy instance would fail, or could not be probed in time
@@ -145,12 +151,12 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::List(arguments) => check_list::run(arguments).await?,
             Command::Unbind(binding) => {
                 let request = UnbindCheck { scope: binding.scope().await? };
-                confirm(&binding.server.call(&request).await?.data);
+                print_line(&confirmation(&binding.server.call(&request).await?.data));
             }
             Command::Undo(binding) => {
                 let request = UndoCheckBinding { scope: binding.scope().await? };
                 let restored = binding.server.call(&request).await?.data;
-                confirm(&restored);
+                print_line(&confirmation(&restored));
                 if let Some(check) = &restored.check {
                     warn_of_missing_checks(&binding.server, &[&check.health_checker.kind]).await;
                 }
@@ -158,19 +164,6 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
         }
         Ok(exit::OK)
     })
-}
-
-/// Confirms a change that was not compared first.
-fn confirm(binding: &CheckBinding) {
-    print_line(&confirmation(binding));
-    let has_readiness = |check: &Option<CheckDefinition>| check.as_ref().is_some_and(|check| check.readiness);
-    if has_readiness(&binding.previous) && !has_readiness(&binding.check) {
-        warn(format!(
-            "this ends the --readiness of the binding of {}: new instances get calls before their first \
-             pass, unless they now have another binding with --readiness",
-            binding.scope
-        ));
-    }
 }
 
 fn confirmation(CheckBinding { scope, check, .. }: &CheckBinding) -> String {
@@ -202,6 +195,7 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         fall: arguments.timing.fall,
         allow_empty: arguments.allow_empty,
         readiness: arguments.readiness,
+        hide_failing: arguments.hide_failing,
         protect_threshold: arguments.protect_threshold,
     };
     let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;

@@ -99,7 +99,7 @@ fn binding_row(binding: &CheckBinding) -> Option<Vec<String>> {
         scope_arguments(&binding.scope),
         format!("{}{state}", check.health_checker.kind),
         or_dash(chosen_settings(&check.health_checker)),
-        or_dash(binding_options(check)),
+        or_dash(binding_options(binding, check)),
         "check bind".into(),
     ])
 }

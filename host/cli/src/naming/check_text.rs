@@ -3,11 +3,14 @@
 use super::timing;
 use crate::explain::display_value;
 use crate::output::pairs;
-use muster_api::naming::{CheckDefinition, EffectiveCheck, HealthChecker, Pairs};
+use muster_api::naming::{
+    CheckBinding, CheckDefinition, CheckSourceKind, EffectiveCheck, HealthChecker, Pairs,
+};
 use muster_base::shell;
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::check_timing;
 use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::readiness::{KEY_READINESS, Readiness};
 use muster_core::service::KEY_HIDE_FAILING;
 use serde_json::Value;
 
@@ -52,16 +55,23 @@ pub(super) fn cluster_argument(cluster: &str) -> String {
     if cluster == DEFAULT_CLUSTER { String::new() } else { format!(" --cluster {}", shell::quote(cluster)) }
 }
 
+fn readiness_flag(is_explicit: bool, is_off: bool) -> Option<String> {
+    is_explicit.then_some("--readiness").or(is_off.then_some("--readiness=false")).map(str::to_owned)
+}
+
 /// Returns the flags of a binding.
-pub(super) fn binding_options(check: &CheckDefinition) -> String {
+pub(super) fn binding_options(binding: &CheckBinding, check: &CheckDefinition) -> String {
     let ports = [
         check.port.map(|port| format!("--port {port}")),
         check.port_key.as_ref().map(|key| format!("--port-key {}", shell::quote(key))),
     ];
     let timing = timing::flags([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
+    let probes = binding.check.is_some() && check.health_checker.kind != "NONE";
+    let hides_failing = binding.hide_failing.unwrap_or(binding.scope.instances != InstanceKinds::Persistent);
     let others = [
-        check.readiness.then(|| "--readiness".to_owned()),
+        readiness_flag(check.readiness == Some(true), probes && !binding.holds_back),
         check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
+        (probes && !hides_failing).then(|| "--hide-failing=false".to_owned()),
         check.allow_empty.then(|| "--allow-empty".to_owned()),
     ];
     ports.into_iter().chain(timing).chain(others).flatten().collect::<Vec<_>>().join(" ")
@@ -70,11 +80,14 @@ pub(super) fn binding_options(check: &CheckDefinition) -> String {
 /// Returns the flags of a service cluster's check, without its port.
 pub(super) fn cluster_options(check: &EffectiveCheck) -> String {
     let timing = timing::flags(check_timing::values(&check.metadata.iter().collect()));
-    let hides_failing = check.metadata.get(KEY_HIDE_FAILING).is_some_and(|value| value == "true");
+    let is_bound = check.source.kind == CheckSourceKind::Binding;
+    let has_options = (is_bound || check.is_stored()) && check.kind() != "NONE";
+    let hides_failing = check.metadata.get(KEY_HIDE_FAILING).map_or(is_bound, |value| value == "true");
+    let readiness = Readiness::from_value(check.metadata.get(KEY_READINESS).map(String::as_str));
     let others = [
-        check.readiness.then(|| "--readiness".to_owned()),
+        readiness_flag(check.readiness, has_options && readiness == Readiness::Off),
         check.protect_threshold.map(|share| format!("--protect-threshold {share}")),
-        hides_failing.then(|| "--hide-failing".to_owned()),
+        (has_options && !hides_failing).then(|| "--hide-failing=false".to_owned()),
     ];
     timing.into_iter().chain(others).flatten().collect::<Vec<_>>().join(" ")
 }

@@ -6,7 +6,6 @@ use crate::output::{count, or_dash, rows};
 use crate::warn;
 use muster_api::naming::{BindingComparison, CompareCheckBinding, ComparedService, PlannedChecks};
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
-use muster_core::service::NO_CHECKER;
 use std::collections::BTreeMap;
 
 /// Warns of likely mistakes, and if the comparison says nothing about some instances. Returns whether that
@@ -19,14 +18,6 @@ pub(super) async fn warn_of_gaps(
     let scope = &request.scope;
     for warning in &comparison.warnings {
         warn(format!("the check for {scope}: {warning}"));
-    }
-    if comparison.ends_readiness {
-        let is_exemption = request.check.health_checker.kind == NO_CHECKER;
-        let remedy = if is_exemption { "" } else { ". To keep it, bind with --readiness" };
-        warn(format!(
-            "the binding of {scope} replaces one with --readiness, so new instances get calls before their \
-             first pass{remedy}"
-        ));
     }
     let covers_nothing = comparison.total(|service| service.covered) == 0;
     if covers_nothing {

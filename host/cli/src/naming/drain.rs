@@ -1,15 +1,16 @@
-//! `muster instance drain`: disables all instances of a host, or enables them again.
+//! `muster instance drain`: disables all instances of a host, or ends that drain.
 
+use super::check_text::cluster_argument;
 use super::primary_warnings::warn_of_disabled_standby;
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line};
-use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT};
+use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT, RESOURCE_NOT_FOUND};
 use muster_api::naming::{
     AddressInstance, AddressInstances, DrainAddress, GetAddress, ReadConsistency, describe_refusals,
 };
 use muster_api::sites::ListSiteCopies;
-use muster_base::escape;
+use muster_base::{escape, shell};
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
@@ -27,7 +28,7 @@ pub(crate) struct DrainArgs {
     /// Only the services of the namespace with this ID or name [default: all namespaces]
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
-    /// Remove the overrides that disable the instances
+    /// End the drain; instances that were disabled in another way stay so
     #[arg(long)]
     undo: bool,
     /// Disable even instances that have no replacement
@@ -58,8 +59,12 @@ impl DrainArgs {
         escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
     }
 
-    fn needs_change(&self, found: &AddressInstance) -> bool {
-        if self.undo { found.is_drained() } else { found.needs_drain() }
+    fn needs_change(&self, host: &AddressInstances, found: &AddressInstance) -> bool {
+        match (self.undo, host.marks_drains) {
+            (false, _) => found.needs_drain(),
+            (true, true) => found.is_drained(),
+            (true, false) => found.is_disabled_by_operator(),
+        }
     }
 
     const fn is_guarded(&self) -> bool {
@@ -125,7 +130,7 @@ impl DrainArgs {
         let wanted: BTreeSet<_> = wanted.map(|found| self.label(found)).collect();
         for found in &after {
             let label = self.label(found);
-            if found.is_drained() && wanted.contains(&label) {
+            if found.is_disabled_by_operator() && wanted.contains(&label) {
                 print_line(&format!("Disabled {label}."));
                 warn_of_disabled_standby(&found.instance);
             } else if found.needs_drain() && !found.writable {
@@ -135,15 +140,15 @@ impl DrainArgs {
         Ok(after)
     }
 
-    /// Enables one instance at a time.
+    /// Ends the drain of one instance at a time.
     /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
-    async fn enable(&self, instances: &[AddressInstance]) {
-        for found in instances.iter().filter(|found| found.is_drained()) {
-            let request = Request::remove_overrides(&found.instance, &[OverrideField::Enabled]);
-            let stays_disabled = found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
-            match self.client(found).send(&request).await {
-                Ok(()) if stays_disabled => {}
-                Ok(()) => print_line(&format!("Enabled {}.", self.label(found))),
+    async fn end_drains(&self, host: &AddressInstances) {
+        let field = if host.marks_drains { OverrideField::Drain } else { OverrideField::Enabled };
+        for found in host.instances.iter().filter(|found| self.needs_change(host, found)) {
+            match self.client(found).send(&Request::remove_overrides(&found.instance, &[field])).await {
+                Ok(()) => {}
+                // It has left the list meanwhile, and its drain has ended with that.
+                Err(failure) if failure.error.has_code(RESOURCE_NOT_FOUND) => {}
                 Err(failure) => {
                     let cause = escape::line(&failure.to_string()).to_string();
                     eprint_line(&format!("muster: {}: {cause}", self.label(found)));
@@ -158,9 +163,37 @@ impl DrainArgs {
         }
     }
 
+    /// Names the instances that an undo has enabled, and those that stay disabled.
+    /// Returns how many of those may have a drain without a mark.
+    fn report_undo(&self, before: &AddressInstances, after: &[AddressInstance]) -> usize {
+        let drained = before.instances.iter().filter(|found| self.needs_change(before, found));
+        let drained: BTreeSet<_> = drained.map(|found| self.label(found)).collect();
+        let mut unmarked = 0;
+        for found in after.iter().filter(|found| !self.needs_change(before, found)) {
+            let label = self.label(found);
+            let was_drained = drained.contains(&label);
+            if found.is_disabled_by_operator() {
+                unmarked += usize::from(!was_drained);
+                print_line(&escape::line(&format!(
+                    "{label} stays disabled, as an operator set it. To enable it, run \
+                     `muster instance enable {} {}{}`.",
+                    self.client(found).arguments(),
+                    shell::quote(&found.instance.address()),
+                    cluster_argument(&found.instance.cluster_name),
+                )));
+            } else if !found.instance.values.enabled {
+                print_line(&format!("{label} stays disabled, as its client registered it."));
+            } else if was_drained {
+                print_line(&format!("Enabled {label}."));
+            }
+        }
+        unmarked
+    }
+
     /// Reports the state that the node has after the changes.
-    fn report(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
-        let (left, done): (Vec<_>, Vec<_>) = instances.iter().partition(|found| self.needs_change(found));
+    fn report(&self, before: &AddressInstances, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let unmarked = if self.undo { self.report_undo(before, instances) } else { 0 };
+        let left: Vec<_> = instances.iter().filter(|found| self.needs_change(before, found)).collect();
         let total = instances.len();
         let outcome = self.outcome();
         if !left.is_empty() {
@@ -172,12 +205,14 @@ impl DrainArgs {
             )));
         }
         self.check_sources(instances)?;
-        let (changed, kept): (Vec<_>, Vec<_>) =
-            done.into_iter().partition(|found| found.instance.values.enabled == self.undo);
-        for found in kept.iter().filter(|_| self.undo) {
-            print_line(&format!("{} stays disabled, as its client registered it.", self.label(found)));
+        if unmarked > 0 {
+            return Err(Failure::failed(format!(
+                "{unmarked} of {total} stay disabled without the mark of a drain. That comes from \
+                 `muster instance disable`, or from a drain before all members ran 0.10.0"
+            )));
         }
-        print_line(&format!("{} of {total} at {} are {outcome}.", changed.len(), self.address.0));
+        let changed = instances.iter().filter(|found| found.instance.values.enabled == self.undo).count();
+        print_line(&format!("{changed} of {total} at {} are {outcome}.", self.address.0));
         Ok(())
     }
 }
@@ -205,8 +240,8 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         )));
     }
     if arguments.dry_run {
-        for found in before.instances.iter().filter(|found| arguments.needs_change(found)) {
-            let action = if arguments.undo { "enable" } else { "disable" };
+        for found in before.instances.iter().filter(|found| arguments.needs_change(&before, found)) {
+            let action = if arguments.undo { "end the drain of" } else { "disable" };
             let obstacle = if found.writable { "" } else { ", but you may not change that service" };
             print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));
         }
@@ -214,12 +249,12 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         arguments.check_sources(&before.instances)?;
     } else {
         let after = if arguments.undo {
-            arguments.enable(&before.instances).await;
+            arguments.end_drains(&before).await;
             arguments.read_result(&request).await?
         } else {
             arguments.drain(&request, &before).await?
         };
-        arguments.report(&after)?;
+        arguments.report(&before, &after)?;
         let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
         ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
     }

@@ -62,17 +62,18 @@ pub(crate) enum Command {
     Deregister(InstanceArgs),
     /// Show an instance to consumers again
     ///
-    /// Removes the override that `disable` set, so that the client can disable itself again.
-    /// It also does so while the instance is not registered, for the next one at its address.
-    /// Only an instance that was registered as disabled gets an override.
+    /// Ends a drain, and removes the override that `disable` set, so that the client can disable itself
+    /// again. It also does so while the instance is not registered, for the next one at its address. Only an
+    /// instance that was registered as disabled gets an override.
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
     Disable(InstanceArgs),
-    /// Disable all instances of a host, in all services, or enable them again
+    /// Disable all instances of a host, in all services, or end that drain
     ///
     /// Disables nothing if an instance has no replacement on another host.
     /// Exits with 1 if any instance is left, or the host has none.
-    /// Instances that register later are not disabled. Example: muster instance drain 10.0.0.5
+    /// The drain of an ephemeral instance ends when its address leaves the list, and instances that register
+    /// later are not disabled. Example: muster instance drain 10.0.0.5
     Drain(DrainArgs),
     /// Set the health of a persistent instance whose check is NONE
     ///
@@ -87,7 +88,7 @@ pub(crate) enum Command {
     },
     /// Remove the overrides of an instance, so that the values of its client apply
     ///
-    /// Overrides are what operators set with `disable`, the console or an update through the API.
+    /// Overrides are what operators set with `disable`, `drain`, the console or an update through the API.
     /// `muster instance show` lists them.
     Reset {
         #[command(flatten)]

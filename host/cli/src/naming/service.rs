@@ -79,10 +79,11 @@ pub(crate) enum Command {
     /// Set the health check of one service, such as one with persistent instances
     ///
     /// Replaces the type, settings and port of a service cluster's check, which overrides bindings and named
-    /// checks. The timing and --hide-failing stay until you change them or pass --reset; without TYPE, only
-    /// they change. It first probes the healthy instances for a few seconds, and warns if one fails.
-    /// `muster plugin inspect TYPE` lists the settings of a type.
-    /// Example: muster service check files HTTP path=/health --interval 10s
+    /// checks. A new instance gets no calls until its first pass, and a failing one none while another
+    /// passes. The timing, --readiness and --hide-failing stay until you change them or pass --reset; without
+    /// TYPE, only they change. It first probes the healthy instances for a few seconds, and warns if one
+    /// fails. `muster plugin inspect TYPE` lists the settings of a type. Example: muster service check files
+    /// HTTP path=/health --interval 10s
     Check(service_check::CheckArgs),
     /// Show or set the recorded primary of a service that has --single-primary
     ///

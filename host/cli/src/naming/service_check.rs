@@ -11,10 +11,10 @@ use crate::plugin::warn_of_missing_checks;
 use crate::scope::ServiceArgs;
 use crate::{Failure, print_line, warn};
 use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
-use muster_base::shell;
-use muster_command::service_client::{Request, ServiceClient, with_stored_metadata};
+use muster_command::service_client::{Request, ServiceClient, lacks_own_check, with_stored_metadata};
 use muster_core::check_timing;
 use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::readiness::{KEY_READINESS, Readiness};
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -30,7 +30,9 @@ pub(crate) struct CheckArgs {
     service: ServiceArgs,
     /// Name of a plugin, such as TCP or HTTP, or NONE for no check
     #[arg(value_name = "TYPE")]
-    #[arg(required_unless_present_any = ["reset", "undo", "batches", "hide_failing", "TimingArgs"])]
+    #[arg(required_unless_present_any = [
+        "reset", "undo", "batches", "readiness", "hide_failing", "TimingArgs",
+    ])]
     kind: Option<String>,
     /// Settings of the plugin; write a password as secret:NAME
     #[arg(value_name = "KEY=VALUE", value_parser = pair)]
@@ -57,8 +59,12 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     batches: Option<bool>,
-    /// Whether to leave failing instances out of the lists while another passes; it stays set until you pass
-    /// --hide-failing=false
+    /// Give a new instance 2 minutes to start; --interval then defaults to 5s, and --timeout to 3s. With
+    /// =false, it gets calls before its first pass
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["reset", "undo"])]
+    readiness: Option<bool>,
+    /// With =false, mark failing instances as unhealthy, instead of leaving them out of the lists
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     hide_failing: Option<bool>,
@@ -69,7 +75,7 @@ pub(crate) struct CheckArgs {
 }
 
 impl CheckArgs {
-    /// Returns the check to save.
+    /// Returns the check that the arguments describe, without the stored metadata and the options.
     fn requested(&self, state: &ServiceContents) -> Result<ClusterSettings, Failure> {
         let stored = state.check(&self.cluster).filter(|current| current.is_stored());
         let (kind, settings, port) = match (&self.kind, stored) {
@@ -105,27 +111,43 @@ impl CheckArgs {
             metadata: check_timing::to_metadata(self.timing.values()),
             ..ClusterSettings::default()
         };
-        let check =
-            with_stored_metadata(state, &self.cluster, &check.with_port(port).with_batches(self.batches));
-        Ok(match self.hide_failing {
+        Ok(check.with_port(port).with_batches(self.batches).with_flag(KEY_READINESS, self.readiness))
+    }
+
+    /// Returns the check to save.
+    fn complete(
+        &self,
+        state: &ServiceContents,
+        check: &ClusterSettings,
+        supports_readiness: bool,
+    ) -> ClusterSettings {
+        let check = with_stored_metadata(state, &self.cluster, check, supports_readiness);
+        match self.hide_failing {
             Some(hides) => check.with_hide_failing(hides),
             None => check,
-        })
+        }
     }
 }
 
-/// Warns if a service's own check replaces that of a binding with readiness.
-pub(super) fn warn_of_lost_readiness(client: &ServiceClient<'_>, replaced: Option<&EffectiveCheck>) {
-    let Some(EffectiveCheck { source, .. }) = replaced.filter(|check| check.readiness) else { return };
-    warn(format!(
-        "a check of its own ends the --readiness that {} has from the {}, so new instances get calls before \
-         their first pass. To keep it, use `muster check bind TYPE -n {} --service {} --readiness` instead, \
-         and remove the service's own check with --reset",
-        client.label(),
-        check_source(source),
-        shell::quote(client.key.namespace()),
-        shell::quote(client.key.name()),
-    ));
+/// Refuses `--readiness`, and warns that a first check lacks its defaults, while a member may be older.
+pub(super) fn check_without_readiness(
+    client: &ServiceClient<'_>,
+    state: &ServiceContents,
+    (cluster, check): (&str, &ClusterSettings),
+) -> Result<(), Failure> {
+    if check.readiness() != Readiness::Off {
+        return Err(Failure::failed(
+            "readiness in the check of a service needs 0.10.0 on all members; upgrade them",
+        ));
+    }
+    if lacks_own_check(state, cluster) && !check.checker.is_none() {
+        warn(format!(
+            "not all members are upgraded, so the check of {} holds back no new instance, and hides failing \
+             ones only with --hide-failing",
+            client.label()
+        ));
+    }
+    Ok(())
 }
 
 /// Warns if all instances of a service are in other service clusters.
@@ -160,8 +182,12 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     } else {
         let check = arguments.requested(&state)?;
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
+        let validated = client.validate_check(cluster, &check.checker).await?;
+        if !validated.supports_readiness {
+            check_without_readiness(&client, &state, (cluster, &check))?;
+        }
+        let check = arguments.complete(&state, &check, validated.supports_readiness);
         if preview.dry_run {
-            warn_of_lost_readiness(&client, state.check(cluster));
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
                 && preview.exit_code
             {
@@ -174,12 +200,9 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
             }
             return Ok(());
         }
-        // If the check is refused, saving it reports why.
-        if let Ok(validated) = client.validate_check(cluster, &check.checker).await {
-            validated.warnings.into_iter().for_each(warn);
-            all_pass =
-                dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
-        }
+        validated.warnings.into_iter().for_each(warn);
+        all_pass =
+            dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
         Request::replace_check(cluster, &check)
     };
     client.send(&request).await?;
@@ -194,9 +217,6 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     }
     let before = state;
     let state = client.existing(client.state().await?)?;
-    if state.check(cluster).is_some_and(EffectiveCheck::is_stored) {
-        warn_of_lost_readiness(&client, before.check(cluster));
-    }
     all_pass &=
         !warn_of_lost_roles(&client, &before, cluster, state.check(cluster).map(EffectiveCheck::kind));
     warn_of_other_clusters(&state, cluster);

@@ -31,6 +31,9 @@ pub(crate) struct WaitArgs {
     /// Time after which to give up
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = deadline)]
     timeout: Duration,
+    /// Succeed although the instance is drained or disabled, as before `drain --undo`
+    #[arg(long)]
+    allow_disabled: bool,
 }
 
 /// The result of one poll.
@@ -56,7 +59,7 @@ impl Progress {
 }
 
 /// Returns why an instance is not ready.
-fn obstacle(instance: &InstanceState) -> Option<&'static str> {
+fn obstacle(instance: &InstanceState, allow_disabled: bool) -> Option<&'static str> {
     if origin::source(instance.origin.as_ref()).is_some() {
         return Some("it is copied from another registry, and Muster does not check copies");
     }
@@ -72,7 +75,7 @@ fn obstacle(instance: &InstanceState) -> Option<&'static str> {
         Some(CheckState::Passing) if !instance.healthy => {
             "its heartbeats have stopped, or its client reports it as unhealthy"
         }
-        Some(CheckState::Passing) if !instance.values.enabled => {
+        Some(CheckState::Passing) if !instance.values.enabled && !allow_disabled => {
             "it passes its check, but is disabled; see `muster instance enable`"
         }
         Some(CheckState::Passing) => return None,
@@ -95,7 +98,7 @@ fn is_temporary(error: &NodeError) -> bool {
 
 /// Reads through a barrier, so that a member which is cut off cannot report an outdated pass.
 async fn poll(
-    target: &InstanceArgs,
+    WaitArgs { instance: target, allow_disabled, .. }: &WaitArgs,
     client: &ServiceClient<'_>,
     started_at: Instant,
 ) -> Result<Progress, Failure> {
@@ -107,7 +110,7 @@ async fn poll(
         Err(_) => return Ok(Progress::Unknown(NO_RESPONSE.into())),
     };
     let instances = target.matching(&state);
-    if let Some(reason) = instances.iter().copied().find_map(obstacle) {
+    if let Some(reason) = instances.iter().find_map(|instance| obstacle(instance, *allow_disabled)) {
         return Ok(Progress::Waiting(reason));
     }
     if instances.is_empty() {
@@ -185,13 +188,14 @@ async fn last_verdict(target: &InstanceArgs, client: &ServiceClient<'_>) -> Opti
 
 /// Polls until the instance is ready, and prints each change of its progress.
 async fn until_ready<'a>(
-    target: &'a InstanceArgs,
+    arguments: &'a WaitArgs,
     client: &mut ServiceClient<'a>,
     last: &mut Option<Progress>,
 ) -> Result<(), Failure> {
+    let target = &arguments.instance;
     let started_at = Instant::now();
     loop {
-        let progress = poll(target, client, started_at).await?;
+        let progress = poll(arguments, client, started_at).await?;
         if progress == Progress::Ready {
             return Ok(());
         }
@@ -211,7 +215,7 @@ pub(super) async fn run(arguments: &WaitArgs) -> Result<(), Failure> {
     let target = &arguments.instance;
     let mut client = target.service.client().await?;
     let mut last = None;
-    let waited = timeout(arguments.timeout, until_ready(target, &mut client, &mut last)).await;
+    let waited = timeout(arguments.timeout, until_ready(arguments, &mut client, &mut last)).await;
     let label = format!("{} in {}", target.label(), client.label());
     if let Ok(result) = waited {
         return result.map(|()| print_line(&format!("{label} is ready: {}.", Progress::Ready.describe())));

@@ -73,7 +73,7 @@ impl Outage {
             is_lost: false,
             is_replaced: false,
             // Under `--readiness`, a newcomer fails only after its startup period.
-            is_expected: instance.check.is_newcomer() && !instance.check.awaits_readiness(),
+            is_expected: instance.check.is_newcomer() && !instance.check.has_startup_period(),
         }
     }
 

@@ -38,7 +38,7 @@ fn unready(port: u16) -> Instance {
         check.newcomer = Some(Newcomer { revision: "a".into(), readiness: true, has_failed: true, reason });
         check.local.coverage = Some(Coverage {
             revision: "a".into(),
-            readiness: true,
+            readiness: crate::readiness::Readiness::Full,
             hides_failures: true,
             single_primary: false,
             protect_threshold: 0.0,

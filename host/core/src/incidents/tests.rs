@@ -210,7 +210,7 @@ impl Night {
                     check.local.coverage = Some(Coverage {
                         hides_failures: true,
                         revision: "a".into(),
-                        readiness: false,
+                        readiness: crate::readiness::Readiness::Off,
                         single_primary: false,
                         protect_threshold: 0.0,
                     });

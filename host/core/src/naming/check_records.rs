@@ -31,10 +31,14 @@ impl Naming {
         if let Some(listed) = listed {
             details = CheckDetails::clone(&listed.check.stored());
             details.registration = Some(details.registration.map_or(now.0, |last| last.wrapping_add(1)));
-        } else if instance.ephemeral || coverage.readiness {
+        } else if instance.ephemeral || coverage.holds_back() {
             let revision = coverage.revision.clone();
-            details.newcomer =
-                Some(Newcomer { revision, readiness: coverage.readiness, has_failed: false, reason: None });
+            details.newcomer = Some(Newcomer {
+                revision,
+                readiness: coverage.holds_back(),
+                has_failed: false,
+                reason: None,
+            });
             details.registration = Some(now.0);
         }
         // The failure of an ephemeral instance is in its overlay.

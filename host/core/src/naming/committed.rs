@@ -97,6 +97,7 @@ impl Naming {
         let key = (service.clone(), id.clone());
         self.inherited.remove(&key);
         self.follow_overrides(&key, overlay.as_ref());
+        self.drains.follow_mark(service, &id, overlay.as_ref().and_then(|overlay| overlay.drain));
         self.checks.follow_overlay(now, self.registry.view(service), &id, overlay.as_ref());
         self.registry.note_overlay_change(service, &id);
         match overlay {

@@ -9,6 +9,7 @@ mod clients;
 mod committed;
 mod counters;
 mod distro;
+mod drains;
 mod effect;
 mod fitness;
 mod health;
@@ -118,6 +119,8 @@ pub struct Naming {
     inherited: BTreeSet<(ServiceKey, String)>,
     /// The overrides of deregistered instances until their removal is committed, by `ip:port:cluster`.
     ending_overrides: BTreeMap<(ServiceKey, String), crate::instance::Overlay>,
+    drains: drains::Drains,
+    repeats: clients::repeats::RepeatedRegistrations,
     clean_at: Option<Millis>,
     /// The empty services that the running cleanup has yet to look at.
     to_clean: Vec<ServiceKey>,
@@ -164,6 +167,8 @@ impl Naming {
             orphans: BTreeMap::new(),
             inherited: BTreeSet::new(),
             ending_overrides: BTreeMap::new(),
+            drains: drains::Drains::default(),
+            repeats: Default::default(),
             clean_at: None,
             to_clean: Vec::new(),
             sweep_at: None,
@@ -249,6 +254,7 @@ impl Naming {
             Some(overlay_presence) => self.track_orphan_overlays(now, service, overlay_presence),
             None => self.find_orphan_overlays(now, service),
         }
+        self.review_drains(service, snapshot.as_deref());
         self.effects.extend(snapshot.clone().map(Effect::Publish));
         snapshot
     }

@@ -20,8 +20,10 @@ pub struct OverriddenInstance {
 /// A value of an instance that operators can override.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OverrideField {
-    /// The enabled flag.
+    /// The enabled flag, and a drain.
     Enabled,
+    /// Only a drain.
+    Drain,
     /// The weight.
     Weight,
     /// All metadata keys.
@@ -29,13 +31,14 @@ pub enum OverrideField {
 }
 
 impl OverrideField {
-    /// Every field.
+    /// The fields that cover all overrides.
     pub const ALL: [Self; 3] = [Self::Enabled, Self::Weight, Self::Metadata];
 
     /// Returns its name in the admin API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Enabled => "enabled",
+            Self::Drain => "drain",
             Self::Weight => "weight",
             Self::Metadata => "metadata",
         }
@@ -43,7 +46,7 @@ impl OverrideField {
 
     /// Returns the field with this name.
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|field| field.as_str() == name)
+        Self::ALL.into_iter().chain([Self::Drain]).find(|field| field.as_str() == name)
     }
 }
 
@@ -55,6 +58,11 @@ fn is_check_result((key, _): &(&str, &str)) -> bool {
 pub(super) fn operator_part(overlay: &Overlay) -> Option<Overlay> {
     let metadata = overlay.metadata.iter().filter(|pair| !is_check_result(pair)).collect();
     Some(Overlay { metadata, facts: Metadata::new(), ..*overlay }).filter(|part| *part != Overlay::default())
+}
+
+/// Returns that part without the drain, which ends by a command of its own.
+fn overridden_values(overlay: &Overlay) -> Option<Overlay> {
+    operator_part(&Overlay { drain: None, ..overlay.clone() })
 }
 
 impl Naming {
@@ -103,8 +111,11 @@ impl Naming {
         let ended =
             instances.iter().filter_map(|one| Some((one.metadata_id(), ended.remove(&one.sort_key())?)));
         for (id, overrides) in ended.collect::<Vec<_>>() {
-            self.effects.extend(self.removal_of_overrides(service, &id));
-            self.ending_overrides.insert((service.clone(), id), overrides);
+            self.end_drain(service, &id);
+            if let Some(values) = overridden_values(&overrides) {
+                self.effects.extend(self.removal_of_overrides(service, &id));
+                self.ending_overrides.insert((service.clone(), id), values);
+            }
         }
     }
 
@@ -123,7 +134,7 @@ impl Naming {
 
     /// Gives up the removal of an instance's overrides once `overlay` has other ones, or none.
     pub(super) fn follow_overrides(&mut self, key: &(ServiceKey, String), overlay: Option<&Overlay>) {
-        let has_changed = |ending: &Overlay| overlay.and_then(operator_part).as_ref() != Some(ending);
+        let has_changed = |ending: &Overlay| overlay.and_then(overridden_values).as_ref() != Some(ending);
         if self.ending_overrides.get(key).is_some_and(has_changed) {
             self.ending_overrides.remove(key);
         }
@@ -136,6 +147,7 @@ impl Naming {
     }
 
     /// Returns an instance's overlay without the overrides of `fields`, or `None` if it has none of them.
+    /// Only [`Command::EndDrain`] removes a drain.
     pub fn overlay_without(
         &self,
         service: &ServiceKey,
@@ -147,6 +159,7 @@ impl Naming {
         for field in fields {
             match field {
                 OverrideField::Enabled => overlay.enabled = None,
+                OverrideField::Drain => {}
                 OverrideField::Weight => overlay.weight = None,
                 OverrideField::Metadata => {
                     overlay.metadata = stored.metadata.iter().filter(is_check_result).collect()

@@ -344,7 +344,7 @@ pub enum Command {
         /// The facts by `ip:port:cluster`.
         facts: BTreeMap<String, Metadata>,
     },
-    /// Replaces an overlay except for its facts, or removes it.
+    /// Replaces an overlay except for its facts and its drain, or removes it.
     SetOverlay {
         /// The service.
         service: ServiceKey,
@@ -526,6 +526,24 @@ pub enum Command {
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
+    /// Marks an instance as drained, unless it is.
+    Drain {
+        /// The service.
+        service: ServiceKey,
+        /// `ip:port:cluster`
+        metadata_id: String,
+        /// Time since the Unix epoch, which identifies the drain.
+        at: Millis,
+    },
+    /// Removes the mark of a drain, unless it is that of another one.
+    EndDrain {
+        /// The service.
+        service: ServiceKey,
+        /// `ip:port:cluster`
+        metadata_id: String,
+        /// Identifies the drain.
+        at: Millis,
+    },
 }
 
 /// The command level of this release.
@@ -663,6 +681,12 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         }
         Command::PatchOverlay { service, metadata_id, enabled, weight, metadata } => {
             naming::patch_overlay(rows, (service, metadata_id), *enabled, *weight, metadata.as_ref())?
+        }
+        Command::Drain { service, metadata_id, at } => {
+            naming::replace_drain(rows, (service, metadata_id), None, Some(*at))?
+        }
+        Command::EndDrain { service, metadata_id, at } => {
+            naming::replace_drain(rows, (service, metadata_id), Some(*at), None)?
         }
         Command::BatchMetadata { service, metadata_ids, edit } => {
             naming::edit_metadata(rows, service, metadata_ids, edit)?

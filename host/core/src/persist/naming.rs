@@ -10,6 +10,7 @@ use crate::instance::{Metadata, Overlay};
 use crate::plugin::PluginKind;
 use crate::rollout::DesiredPlugin;
 use crate::service::{Selector, ServiceMetadata};
+use crate::time::Millis;
 use std::collections::BTreeMap;
 
 pub(super) fn create_service<R: Rows>(
@@ -90,7 +91,10 @@ pub(super) fn set_overlay<R: Rows>(
 ) -> Result<Vec<RowChange>, R::Error> {
     let (key, stored) = overlay_row(rows, service, id)?;
     Ok(match overlay {
-        Some(overlay) => vec![put(key, Row::Overlay(Overlay { facts: stored.facts, ..overlay.clone() }))],
+        Some(overlay) => {
+            let overlay = Overlay { facts: stored.facts, drain: stored.drain, ..overlay.clone() };
+            vec![put(key, Row::Overlay(overlay))]
+        }
         None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
     })
 }
@@ -109,6 +113,21 @@ pub(super) fn patch_overlay<R: Rows>(
         overlay.metadata.clone_from(metadata);
     }
     Ok(vec![put(key, Row::Overlay(overlay))])
+}
+
+/// Sets the mark of a drain to `new`, if it is `expected`.
+pub(super) fn replace_drain<R: Rows>(
+    rows: &R,
+    (service, id): (&ServiceKey, &str),
+    expected: Option<Millis>,
+    new: Option<Millis>,
+) -> Result<Vec<RowChange>, R::Error> {
+    let (key, stored) = overlay_row(rows, service, id)?;
+    if stored.drain != expected {
+        return Ok(Vec::new());
+    }
+    let overlay = Overlay { drain: new, ..stored };
+    Ok(vec![RowChange { key, row: (overlay != Overlay::default()).then_some(Row::Overlay(overlay)) }])
 }
 
 pub(super) fn update_plugin<R: Rows>(

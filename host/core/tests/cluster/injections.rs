@@ -40,6 +40,7 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::PassBelongsToItsRegistration => (&[B::ReusesVerdicts], kills),
         I::ProbeRevivesNoRetainedInstance => (&[B::MissesLostConnections], kills),
         I::DrainLeavesAWorkingInstance => (&[B::CountsPendingReplacements], kills),
+        I::DrainEndsWithItsAddress => (&[B::DrainsByTheFlag], kills),
         I::RecoveryNeedsAPass => (&[B::RecoversByHealth], outages),
         I::SteadyInstanceCausesNoWrites => (&[B::WritesEveryHeartbeat], kills),
         I::AbsenceRevivesNothing => (&[B::MissesItsAbsence], absent),

@@ -3,11 +3,12 @@
 //! It injects loss, delay, duplication, reordering, partitions, broken links, crashes, shutdowns, restarts,
 //! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. `SEEDS=7..8 TRACE=1`
 //! replays a seed and prints its effects. Any change of the simulation gives a seed other faults, so keep a bug
-//! as a scripted scenario. `pair` has those for two nodes, and `trio` for failovers
-//! and broken links. Both run on the network of `scripted`.
+//! as a scripted scenario. `pair` has those for two nodes, `trio` for failovers
+//! and broken links, and `drains` for the end of a drain. They run on the network of `scripted`.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
+mod drains;
 mod injections;
 mod pair;
 mod primaries;

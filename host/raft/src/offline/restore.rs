@@ -180,7 +180,7 @@ fn build(
                 rows += 1;
                 match (row.key, row.row) {
                     (RowKey::Overlay(service, id), Some(Row::Overlay(overlay)))
-                        if overlay.enabled == Some(false) =>
+                        if overlay.effective_enabled() == Some(false) =>
                     {
                         disabled.push((service, id));
                     }

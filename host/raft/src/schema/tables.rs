@@ -31,7 +31,8 @@ use std::ops::{Range, RangeFrom};
 /// instances. Format 6 added check bindings, and the previous checks of services. Format 7 added roles
 /// without users, the check records of persistent instances, and more options of bindings. Format 8 added the
 /// remembered versions of plugins, and their command. Format 9 added the recorded primaries of services.
-pub(crate) const FORMAT: u32 = 9;
+/// Format 10 added the marks of drains, and their commands.
+pub(crate) const FORMAT: u32 = 10;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
@@ -241,6 +242,11 @@ pub(crate) fn primaries() -> Range<Vec<u8>> {
 /// Returns the key range of all instances.
 pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
+}
+
+/// Returns the key range of all overlays.
+pub(crate) fn overlays() -> Range<Vec<u8>> {
+    vec![OVERLAY]..vec![OVERLAY + 1]
 }
 
 /// Returns the keys that the previous release does not know.

@@ -95,6 +95,7 @@ fn removes(command: &Command) -> bool {
                 | Command::RecordChecks(_)
                 | Command::SetFacts { .. }
                 | Command::Primary { .. }
+                | Command::EndDrain { .. }
                 | Command::RemoveCluster { .. }
                 | Command::ReplaceCheck { settings: None, .. }
                 | Command::BindCheck { check: None, .. }

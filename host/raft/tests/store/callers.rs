@@ -33,6 +33,7 @@ async fn acknowledged_writes_are_published_and_durable() {
     node.shutdown().await;
     let mut node = Node::open(options(&path)).await;
     assert_eq!(*node.rows(), model(&one_of_each()).0);
+    assert_eq!(node.store.required_level(), muster_core::persist::MAX_COMMAND_LEVEL);
     node.shutdown().await;
 }
 

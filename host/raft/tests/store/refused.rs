@@ -127,9 +127,9 @@ async fn file_that_opens_as_empty_is_rejected_beside_a_commit_counter() {
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
-    put_meta(&path, "format", "10");
+    put_meta(&path, "format", "11");
     let error = assert_rejected(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 10, supported: 9, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 11, supported: 10, .. }), "{error:?}");
 }
 
 #[tokio::test]

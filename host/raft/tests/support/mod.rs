@@ -281,6 +281,9 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             op: muster_core::primary::PrimaryOp::Start { passing: vec![id()] },
             at: Millis(5),
         },
+        Command::Drain { service: orders(), metadata_id: id(), at: Millis(6) },
+        Command::EndDrain { service: orders(), metadata_id: id(), at: Millis(6) },
+        Command::Drain { service: orders(), metadata_id: id(), at: Millis(7) },
     ]
 }
 

@@ -510,9 +510,9 @@ impl NamingHandle {
         Ok((lock, term))
     }
 
-    /// Returns whether every voter is known to run a release with this command level.
-    pub(crate) fn all_members_support(&self, level: u32) -> bool {
-        self.store.ensure_voters_support(level).is_ok()
+    /// Returns whether every voter is known to run this release, or a later one.
+    pub(crate) fn is_cluster_upgraded(&self) -> bool {
+        self.store.ensure_voters_support(muster_core::persist::MAX_COMMAND_LEVEL).is_ok()
     }
 
     /// Removes the settings of a service cluster.
@@ -520,7 +520,7 @@ impl NamingHandle {
         self.propose(Command::ReplaceCheck { service, ephemeral: false, cluster, settings: None }).await
     }
 
-    /// Replaces an instance's overlay, except for the results of its health check.
+    /// Replaces an instance's overlay, except for its drain and the results of its health check.
     pub async fn set_overlay(
         &self,
         service: ServiceKey,
@@ -577,8 +577,24 @@ impl NamingHandle {
         self.store.read_barrier().await?;
         let key = service.clone();
         let id = metadata_id.clone();
-        match self.step(move |naming, _| naming.overlay_without(&key, &id, &fields)).await? {
-            Some(overlay) => self.set_overlay(service, metadata_id, overlay).await.map(|()| true),
+        let ends_drain =
+            fields.iter().any(|field| matches!(field, OverrideField::Enabled | OverrideField::Drain));
+        let reduced = self.step(move |naming, _| naming.overlay_without(&key, &id, &fields)).await?;
+        let had_values = reduced.is_some();
+        if let Some(overlay) = reduced {
+            self.set_overlay(service.clone(), metadata_id.clone(), overlay).await?;
+        }
+        let had_drain = ends_drain && self.end_drain(service, metadata_id).await?;
+        Ok(had_values || had_drain)
+    }
+
+    /// Ends the drain of an instance, and returns whether it had one.
+    /// Call it after a write or a read barrier, so that this member knows of every acknowledged drain.
+    pub async fn end_drain(&self, service: ServiceKey, metadata_id: String) -> Result<bool, WriteError> {
+        let key = service.clone();
+        let id = metadata_id.clone();
+        match self.step(move |naming, _| naming.drain_of(&key, &id)).await? {
+            Some(at) => self.propose(Command::EndDrain { service, metadata_id, at }).await.map(|()| true),
             None => Ok(false),
         }
     }

@@ -176,7 +176,11 @@ fn summarize(entry: &AuditEntry, change: &ResourceChange) -> Option<PrecedingCha
     let object = audit_object::parse(&change.resource);
     let binding = change.resource.strip_prefix("check binding ");
     let touches = |prefix| change.fields.iter().any(|field| field.name.starts_with(prefix));
-    let disables = change.fields.iter().any(|field| &*field.name == "enabled" && &*field.after == "false");
+    let disables = change.fields.iter().any(|field| match &*field.name {
+        "enabled" => &*field.after == "false",
+        "drain" => !field.after.is_empty(),
+        _ => false,
+    });
     let kind = match object.kind.as_str() {
         _ if binding.is_some() => ChangeKind::BindingChanged,
         "config" if change.resource.starts_with("proposal ") => return None,

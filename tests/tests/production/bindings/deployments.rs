@@ -25,7 +25,7 @@ struct Site<'a> {
 }
 
 impl<'a> Site<'a> {
-    /// Starts the `hosts`, and binds their check without `--readiness`.
+    /// Starts the `hosts`, and binds a check that holds back no instance.
     fn start(deployment: &'a Deployment, program: Option<&Path>, hosts: &[Host]) -> Self {
         let operator = Operator::start(deployment, program);
         let fleet = Fleet::launch(deployment);
@@ -34,7 +34,7 @@ impl<'a> Site<'a> {
         eventually(START_TIMEOUT, || consumers.iter().try_for_each(|consumer| consumer.call().map(drop)));
         let traffic = Traffic::start(consumers);
         traffic.wait_for_spread(hosts, &[]);
-        operator.bind("path=/actuator/health").unwrap();
+        operator.bind("path=/actuator/health --readiness=false").unwrap();
         Self { traffic, fleet, operator }
     }
 
@@ -177,7 +177,7 @@ fn deployments_fail_no_call() {
     let [a, b, c, d, e, f, g] = [(); 7].map(|()| Host::new());
     let site = Site::start(&deployment, None, &[a]);
     let Site { traffic, operator, fleet } = &site;
-    let errors = traffic.count_failures("one start without --readiness", || {
+    let errors = traffic.count_failures("one start with --readiness=false", || {
         site.deploy(b);
         traffic.wait_for_spread(&[a, b], &[]);
     });

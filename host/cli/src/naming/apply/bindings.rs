@@ -4,8 +4,9 @@ use super::plan::Action;
 use crate::naming::comparison::{changes, warn_of_gaps};
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
-use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding, PlannedChecks};
-use muster_core::check_binding::{BindingScope, BoundCheck};
+use muster_api::naming::{BindCheck, BindingComparison, CheckDefinition, CompareCheckBinding, PlannedChecks};
+use muster_core::check_binding::BindingScope;
+use muster_settings::declaration::DeclaredBinding;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -35,9 +36,11 @@ impl BindingChange {
     pub(super) async fn plan(
         server: &NodeClient,
         scope: &BindingScope,
-        check: &BoundCheck,
+        declared: &DeclaredBinding,
     ) -> Result<Option<Self>, Failure> {
-        let request = BindCheck { scope: scope.clone(), check: check.into(), force: true };
+        let DeclaredBinding { ref check, readiness, hide_failing } = *declared;
+        let check = CheckDefinition { readiness, hide_failing, ..check.into() };
+        let request = BindCheck { scope: scope.clone(), check, force: true };
         let invalid = |reason| Failure::failed(format!("binding {scope}: {reason}\nnothing was changed"));
         let comparison = comparison_of(&request, PlannedChecks::default(), Duration::ZERO);
         let current = compare(server, &comparison).await.map_err(invalid)?;
@@ -78,7 +81,10 @@ impl BindingChange {
     fn details(&self) -> Vec<String> {
         let check = &self.request.check;
         let mut details = vec![check.health_checker.kind.clone()];
-        details.extend(check.readiness.then(|| "readiness".to_owned()));
+        let flag =
+            |name: &str, value: Option<bool>| Some(format!("{}{name}", if value? { "" } else { "no " }));
+        details.extend(flag("readiness", check.readiness));
+        details.extend(flag("hide-failing", check.hide_failing));
         details.extend(check.protect_threshold.map(|share| format!("protect-threshold {share}")));
         details
     }

@@ -6,7 +6,7 @@ mod plan;
 
 use super::dry_run::{self, BRIEF_COMPARISON};
 use super::primary_warnings::{warn_of_lost_primary, warn_of_lost_roles};
-use super::service_check::warn_of_lost_readiness;
+use super::service_check::check_without_readiness;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
@@ -80,7 +80,7 @@ async fn apply(
         namespaces::missing(server, id).await.into_iter().for_each(warn);
     }
     let checks = services.iter().flat_map(|declared| declared.checks.values());
-    let checks = checks.chain(bindings.values().map(|check| &check.settings));
+    let checks = checks.chain(bindings.values().map(|binding| &binding.check.settings));
     let types: Vec<_> = checks.map(|check| check.checker.kind.as_str()).collect();
     let may_lack_plugin = warn_of_missing_checks(server, &types).await;
     let mut plans = Vec::new();
@@ -211,7 +211,6 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
         for change in changes {
             match &change.request {
                 Request::ReplaceCheck { cluster, check } => {
-                    warn_of_lost_readiness(client, state.check(cluster));
                     warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
                     all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
                 }
@@ -276,10 +275,16 @@ async fn plan_service(
         )));
     }
     let mut stored_checkers = BTreeSet::new();
+    let mut supports_readiness = true;
     for (cluster, check) in &declared.checks {
         let validated = client.validate_check(cluster, &check.checker).await;
         let validated =
             validated.map_err(|reason| Failure::failed(format!("check of cluster {cluster}: {reason}")))?;
+        if !validated.supports_readiness {
+            supports_readiness = false;
+            let state = current.clone().unwrap_or_default();
+            check_without_readiness(client, &state, (cluster, check))?;
+        }
         if validated.stored {
             stored_checkers.insert(cluster.as_str());
         } else {
@@ -288,7 +293,7 @@ async fn plan_service(
             }
         }
     }
-    let changes = plan::plan(declared, current.as_ref(), &stored_checkers, prune);
+    let changes = plan::plan(declared, current.as_ref(), &stored_checkers, supports_readiness, prune);
     Ok((current, changes))
 }
 

@@ -1,7 +1,7 @@
 //! Compares a declared service with its current state.
 
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceContents, format_address, pairs};
-use muster_command::service_client::Request;
+use muster_command::service_client::{Request, with_stored_metadata};
 use muster_core::facts;
 use muster_core::instance::KEY_WARNING;
 use muster_settings::declaration::{DeclaredInstance, DeclaredService};
@@ -45,6 +45,7 @@ pub(super) fn plan(
     declared: &DeclaredService,
     current: Option<&ServiceContents>,
     stored_checkers: &BTreeSet<&str>,
+    supports_readiness: bool,
     prune: bool,
 ) -> Vec<Change> {
     let new = ServiceContents { ephemeral: declared.ephemeral, ..ServiceContents::default() };
@@ -70,7 +71,10 @@ pub(super) fn plan(
         details.extend(metadata_differences(&metadata, &merged(&metadata, &pairs(&check.metadata), false)));
         if !details.is_empty() {
             let action = if stored.is_some() { Action::Update } else { Action::Create };
-            let request = Request::set_check(state, cluster, check);
+            let request = Request::replace_check(
+                cluster,
+                &with_stored_metadata(state, cluster, check, supports_readiness),
+            );
             changes.push(Change { action, kind: "check", name: Some(cluster.clone()), details, request });
         }
     }

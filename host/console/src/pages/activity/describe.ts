@@ -15,6 +15,8 @@ export function actor({ by }: Entry): string {
 
 /** Names a change of what operators set for an instance. */
 function overrideAction({ fields = [] }: Change): string {
+  const drain = fields.find(({ name }) => name === 'drain');
+  if (drain) return drain.after ? text.drained : text.drainEnded;
   const enabled = fields.find(({ name }) => name === 'enabled');
   if (enabled?.after === 'false') return text.disabled;
   if (enabled?.before === 'false') return enabled.after ? text.enabled : text.disablingLifted;

@@ -94,6 +94,8 @@ export const text = {
   disabled: tr('Disabled', '下线'),
   enabled: tr('Enabled', '上线'),
   disablingLifted: tr('Undid the disabling', '撤销下线'),
+  drained: tr('Drained', '摘流'),
+  drainEnded: tr('Ended the drain', '结束摘流'),
   overridesRemoved: tr('Reset overrides', '清除覆盖值'),
   weightChanged: tr('Set the weight', '修改权重'),
   metadataChanged: tr('Set metadata', '修改元数据'),

@@ -98,7 +98,7 @@ pub(super) struct ProbeTarget {
     pub gap: Option<Box<VerdictGap>>,
     /// The registration that had yet to pass when its latest probe started.
     pub registration: Option<u64>,
-    /// The end of a newcomer's [`STARTUP_PERIOD`].
+    /// The end of the time in which a newcomer is starting.
     startup_end: OptionalDeadline,
 }
 
@@ -108,10 +108,23 @@ impl ProbeTarget {
     }
 
     /// Notes the start of a probe, its own or a shared one, and the `record` that its instance has then.
-    pub(super) fn begin(&mut self, now: Millis, record: &CheckRecord, fingerprint: u64) {
+    pub(super) fn begin(
+        &mut self,
+        now: Millis,
+        record: &CheckRecord,
+        fingerprint: u64,
+        profile: &CheckProfile,
+    ) {
         self.registration = record.registration;
+        // Otherwise failures count after one interval, about when they do for an instance that is not held
+        // back.
+        let period = if record.has_startup_period() {
+            STARTUP_PERIOD
+        } else {
+            profile.max_interval.min(STARTUP_PERIOD)
+        };
         self.startup_end = if record.awaits_readiness() && !record.is_unverified {
-            OptionalDeadline::at(self.startup_end.time().unwrap_or(now + STARTUP_PERIOD))
+            OptionalDeadline::at(self.startup_end.time().unwrap_or(now + period))
         } else {
             OptionalDeadline::default()
         };

@@ -8,6 +8,7 @@ use crate::health::VerdictCounts;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
 use crate::plugin::Verdict;
+use crate::readiness::Readiness;
 use crate::roles;
 use crate::time::Millis;
 
@@ -26,8 +27,8 @@ enum Weight {
     Expected,
     /// It counts towards `rise` or `fall`.
     Counted,
-    /// It needs no threshold: it is a newcomer's first pass, or repeats a transition that could not be
-    /// proposed.
+    /// It needs no threshold: it is a newcomer's first pass, ends an inherited pass, or repeats a transition
+    /// that could not be proposed.
     Sufficient,
     /// It needs no second opinions either: the role of the server has changed, which is no noise.
     Certain,
@@ -92,6 +93,10 @@ impl HealthChecks {
         let probe = self.probes.get_mut(id)?;
         let start_state = probe.saved_state();
         let is_starting = probe.is_starting(now);
+        let record = &subject.instance.check;
+        let probes_successor = record.registration.is_some()
+            && probe.registration == record.registration
+            && !record.is_newcomer();
         let is_baseline = probe.save_state(report.state.take());
         let verdict = &mut report.verdict;
         self.track_gap(now, id, verdict);
@@ -104,11 +109,16 @@ impl HealthChecks {
         }
         let has_passed = verdict.outcome.is_pass() && !is_baseline;
         let is_repeated = self.deferred.take_if_repeated(id, verdict.outcome);
+        // Another process may have taken the address, and would get calls on the pass of the last one.
+        let ends_inherited_pass = probes_successor
+            && check.coverage.holds_back()
+            && verdict.outcome.is_failure()
+            && subject.is_healthy();
         let weight = if has_new_role {
             Weight::Certain
         } else if is_starting && verdict.outcome.is_failure() {
             Weight::Expected
-        } else if is_repeated || (has_passed && subject.instance.check.awaits_readiness()) {
+        } else if is_repeated || ends_inherited_pass || (has_passed && record.awaits_readiness()) {
             Weight::Sufficient
         } else {
             Weight::Counted
@@ -181,7 +191,8 @@ impl HealthChecks {
     fn confirm_soon(&mut self, now: Millis, id: TargetId, check: &ResolvedCheck) {
         let is_confirming = self.state(id).is_some_and(|state| state.counts != VerdictCounts::default());
         let has_default_interval = || check_timing::interval(&check.selected.settings.metadata).is_none();
-        if is_confirming && check.coverage.readiness && has_default_interval() && self.probes.waiting() == 0 {
+        let has_readiness = check.coverage.readiness == Readiness::Full;
+        if is_confirming && has_readiness && has_default_interval() && self.probes.waiting() == 0 {
             self.advance_probe(now, id);
         }
     }

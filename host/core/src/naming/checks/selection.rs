@@ -13,6 +13,7 @@ use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
+use crate::readiness::Readiness;
 use crate::rollout::fingerprint;
 use crate::service::CheckerSettings;
 use crate::time::Millis;
@@ -87,6 +88,11 @@ fn revision(check: &SelectedCheck) -> ArcStr {
     format!("{:x}", hash(probe.as_bytes()) >> 32).into()
 }
 
+/// A binding without the option only marks a persistent instance as unhealthy.
+fn may_hide(check: &SelectedCheck, instance: &Instance) -> bool {
+    instance.ephemeral || check.settings.hides_failing()
+}
+
 impl HealthChecks {
     pub(in crate::naming) fn select(&self, service: ServiceView<'_>, instance: &Instance) -> SelectedCheck {
         self.rules.select(service.key, instance, service.metadata)
@@ -111,7 +117,7 @@ impl HealthChecks {
         let settings = &check.settings;
         let (mut profile, mut origins) =
             self.rules.explain(&self.switches, service, cluster, &settings.checker.kind);
-        let has_readiness = check.bound().is_some_and(|bound| bound.readiness);
+        let has_readiness = check.readiness() == Readiness::Full;
         let timing = has_readiness.then(|| check_timing::with_readiness_defaults(&settings.metadata));
         check_timing::apply(timing.as_ref().unwrap_or(&settings.metadata), &mut profile, &mut origins);
         (profile, origins)
@@ -170,15 +176,15 @@ impl HealthChecks {
         let bound = selected.bound();
         let revision = revision(&selected);
         let failure_stamp = match bound {
+            _ if selected.settings.hide_failing() == Some(false) => None,
             Some(bound) if bound.allow_empty => Some(ALLOW_EMPTY_STAMP.into()),
             None if !selected.settings.hides_failing() => None,
             _ => Some(revision.clone()),
         };
         let coverage = Coverage {
             revision,
-            hides_failures: failure_stamp.is_some()
-                && (subject.instance.ephemeral || selected.binding.is_none()),
-            readiness: bound.is_some_and(|bound| bound.readiness),
+            hides_failures: failure_stamp.is_some() && may_hide(&selected, subject.instance),
+            readiness: selected.readiness(),
             single_primary: subject.expects_single_primary(),
             protect_threshold: bound.and_then(|bound| bound.protect_threshold).unwrap_or_default(),
         };
@@ -204,7 +210,6 @@ impl HealthChecks {
     }
 
     /// Returns the revision to store with the latest failure of a target, if that may hide the instance.
-    /// A binding only marks a persistent instance as unhealthy.
     pub(super) fn failure_stamp<'a>(
         &self,
         id: TargetId,
@@ -216,10 +221,7 @@ impl HealthChecks {
         if last.is_some_and(|(_, verdict)| verdict.code == CERTIFICATE_REJECTED) {
             return Some(&check.coverage.revision);
         }
-        check
-            .failure_stamp
-            .as_ref()
-            .filter(|_| subject.instance.ephemeral || check.selected.binding.is_none())
+        check.failure_stamp.as_ref().filter(|_| may_hide(&check.selected, subject.instance))
     }
 
     /// Returns whether the switches allow the checks of a service.

@@ -74,7 +74,7 @@ impl HealthChecks {
             }
             self.review_mask(now, subject, true);
             if let Some(probe) = self.probes.get_mut(id) {
-                probe.begin(now, &subject.instance.check, check.fingerprint(subject));
+                probe.begin(now, &subject.instance.check, check.fingerprint(subject), &check.profile);
                 probe.is_following = true;
             }
             self.note_standing(id, subject);

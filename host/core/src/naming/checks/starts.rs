@@ -132,7 +132,7 @@ impl HealthChecks {
         check: &ResolvedCheck,
     ) {
         if let Some(probe) = self.probes.get_mut(id) {
-            probe.begin(now, &subject.instance.check, check.fingerprint(subject));
+            probe.begin(now, &subject.instance.check, check.fingerprint(subject), &check.profile);
         }
         self.note_standing(id, subject);
         self.probes.occupy(id, is_healthy, &check.profile);

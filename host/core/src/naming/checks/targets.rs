@@ -47,7 +47,7 @@ impl HealthChecks {
 
     /// Adds a target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
     /// expect one primary it is immediate, because a new replica may have been registered as healthy.
-    /// So it is for a registration under `--readiness`, which a deployment waits for.
+    /// So it is for a registration under a check that holds back newcomers.
     fn add_target(
         &mut self,
         now: Millis,
@@ -57,7 +57,7 @@ impl HealthChecks {
     ) -> TargetId {
         let check = self.resolve(subject);
         let profile = check.profile;
-        let is_awaited = check.coverage.readiness && subject.instance.check.registration.is_some();
+        let is_awaited = check.coverage.holds_back() && subject.instance.check.registration.is_some();
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
         let group = check.group_key(client, subject.instance);

@@ -243,6 +243,7 @@ impl Naming {
             self.sweep_orphans(now);
             self.propose_inherited();
             self.retry_ending_overrides();
+            self.retry_ending_drains();
             self.checks.retry_leftovers();
         }
     }

@@ -74,6 +74,7 @@ impl Naming {
             self.expect_beat(now, &client, service);
         }
         self.touch_client(now, &client);
+        self.repeats.end(&client, service);
         Ok(HeartbeatReply { known: true, interval })
     }
 }

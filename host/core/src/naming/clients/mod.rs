@@ -6,4 +6,5 @@ pub(super) mod heartbeat;
 pub(super) mod param_limits;
 pub(super) mod pushes;
 pub(super) mod registration;
+pub(super) mod repeats;
 pub(super) mod subscriptions;

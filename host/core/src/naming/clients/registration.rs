@@ -5,6 +5,7 @@ use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance, KEY_ID_GENERATOR};
 use crate::naming::checks::Subject;
 use crate::naming::distro::WriteOrigin;
+use crate::naming::drains::DrainPhase;
 use crate::naming::registry::Publication;
 use crate::naming::registry::published::have_same_values;
 use crate::naming::registry::quota::QuotaResource;
@@ -143,8 +144,11 @@ impl Naming {
     ) -> Result<Vec<Arc<Instance>>, RegisterError> {
         let with_id = current.iter().rev().filter(|known| known.id.is_some());
         let ids: BTreeMap<_, _> = with_id.map(|known| ((known.ip.as_str(), known.port), known)).collect();
-        // Only a connection shows that the same process registers again.
-        let is_same_process = matches!(client, ClientId::Connection(_));
+        let is_same_process = match (current, &instances[..]) {
+            _ if matches!(client, ClientId::Connection(_)) => true,
+            ([known], [new]) => self.repeats.note(now, (client, service), known, new),
+            _ => false,
+        };
         let checked = current.iter().filter(|known| is_same_process && !known.check.is_empty());
         let records: BTreeMap<_, _> = checked.map(|known| (known.sort_key(), &known.check)).collect();
         let is_batch = instances.len() > 1;
@@ -212,11 +216,15 @@ impl Naming {
     ) -> Option<Publication> {
         let previous = self.registry.unpublish(now, client, service)?;
         self.checks.remove_target(self.registry.view(service), client, &previous);
+        self.repeats.end(client, service);
         for instance in previous.instances.iter() {
             self.record_removal(now, service, &instance.ip, instance.port);
         }
+        let is_connection = matches!(client, ClientId::Connection(_));
+        if is_connection && !self.is_remote_or_ended(client) {
+            self.drains.note_removal(service, &previous.instances, DrainPhase::Closed);
+        }
         if is_lost {
-            let is_connection = matches!(client, ClientId::Connection(_));
             let cause = if is_connection { Cause::Connection } else { Cause::Heartbeat };
             self.effects.push(Effect::Lost(service.clone(), previous.instances.to_vec(), cause));
             if is_connection {
@@ -324,7 +332,12 @@ impl Naming {
         // Registering a replica again does not make it the primary.
         let healthy = instance.healthy && !stays_unhealthy && !self.checks.has_rejected_role(subject);
         let instance = Instance { ephemeral: false, healthy, ..instance };
-        let check = self.first_record(now, service, &instance, false).stored();
+        let repeated =
+            known.as_ref().filter(|known| self.repeats.note(now, (&client, service), known, &instance));
+        let check = match repeated {
+            Some(known) => known.check.stored(),
+            None => self.first_record(now, service, &instance, false).stored(),
+        };
         self.with_id(now, service, Instance { check, ..instance }, known.as_ref())
     }
 

@@ -5,6 +5,7 @@ use crate::cluster::{NodeId, PublicationKey, PublicationRecord, PublicationState
 use crate::ids::ClientId;
 use crate::instance::Instance;
 use crate::naming::Naming;
+use crate::naming::drains::DrainPhase;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::naming::registry::Publication;
 use crate::time::Millis;
@@ -69,8 +70,10 @@ impl Naming {
         if reason == RemovalReason::Withdrawn {
             self.withdraw_seed(now, &key.client, &key.service);
         }
-        if self.unpublish(now, &key.client, &key.service, reason.is_loss()).is_none() {
-            return;
+        let Some(previous) = self.unpublish(now, &key.client, &key.service, reason.is_loss()) else { return };
+        // Its author may have been cut off. If not, it has ended the drains itself.
+        if reason == RemovalReason::Expired {
+            self.drains.note_removal(&key.service, &previous.instances, DrainPhase::Unlisted);
         }
         tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
         if !self.is_local(&key.client) {
@@ -99,6 +102,14 @@ impl Naming {
         // Only an HTTP client becomes unhealthy by silence, and its heartbeats may arrive here instead.
         let is_marked_silent = is_new_write && unhealthy && matches!(key.client, ClientId::Address { .. });
         let must_object = is_marked_silent && self.is_alive_locally(now, key);
+        // Its next registration may arrive here.
+        if is_new_write
+            && !unhealthy
+            && let Some(known) = self.registry.find(&key.client, &key.service)
+            && let ([known], [new]) = (&known.instances[..], &instances[..])
+        {
+            self.repeats.note(now, (&key.client, &key.service), known, new);
+        }
         self.put_version(now, key, version, None);
         if let Some((distro, remaining)) = self.distro.as_mut().zip(retained_for) {
             distro.retained.insert(key.clone(), now + remaining);

@@ -40,7 +40,7 @@ fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, 
         enabled: (registered.enabled && !seed.enabled).then_some(false),
         weight: (registered.weight == 1.0 && seed.weight != 1.0).then_some(seed.weight),
         metadata: pairs(&seed.metadata).filter(|(key, _)| registered.metadata.get(key).is_none()).collect(),
-        facts: Metadata::new(),
+        ..Overlay::default()
     })
 }
 

@@ -2,8 +2,13 @@
 
 use super::*;
 
-const OVERLAY: Overlay =
-    Overlay { enabled: None, weight: Some(7.0), metadata: Metadata::new(), facts: Metadata::new() };
+const OVERLAY: Overlay = Overlay {
+    enabled: None,
+    weight: Some(7.0),
+    metadata: Metadata::new(),
+    facts: Metadata::new(),
+    drain: None,
+};
 
 /// Returns a node with these last-known instances of `web`.
 fn node_with_last_known(instances: Vec<Instance>) -> TestNode {

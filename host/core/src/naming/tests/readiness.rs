@@ -231,6 +231,66 @@ fn drain_ends_however_long_writes_have_failed() {
     assert!(node.instance(1).enabled);
 }
 
+fn first_check() -> BoundCheck {
+    BoundCheck { settings: check("HTTP").settings.with_default_options(), ..check("HTTP") }
+}
+
+#[test]
+fn first_check_holds_back_newcomers_and_keeps_its_timing() {
+    let [mut plain, mut node] = [check("HTTP"), first_check()].map(node);
+    plain.publish(3, vec![at(3)]);
+    node.publish(3, vec![at(3)]);
+    assert_eq!(plain.run_failing(&[3]), [vec![1, 2, 3], vec![1, 2]]);
+    assert_eq!(node.run_failing(&[3]), [[1, 2]]);
+    let [plain, first] = [&plain, &node].map(|node| node.naming.explain(node.now, &web(), IP, 3).unwrap());
+    assert_eq!((first.profile, node.state(3)), (plain.profile, Failing));
+    assert!(first.probe.unwrap().runs <= plain.probe.unwrap().runs + 8);
+    assert_eq!(node.run_failing(&[]), [vec![1, 2], vec![1, 2, 3]]);
+}
+
+#[test]
+fn first_check_hides_persistent_instances_unless_told_otherwise() {
+    let scope = BindingScope { instances: InstanceKinds::Persistent, ..namespace() };
+    let shown = first_check().with_options(None, Some(false), None);
+    for (check, expected) in [(first_check(), &[1][..]), (shown, &[1, 2])] {
+        let mut node = TestNode::new(NamingOptions::default());
+        (1..=2).for_each(|port| node.register_persistent(at(port)));
+        node.bind(scope.clone(), Some(check));
+        node.run_failing(&[2]);
+        assert_eq!(node.ports(&CLIENT), expected);
+    }
+}
+
+#[test]
+fn one_failed_probe_ends_an_inherited_pass() {
+    for (check, is_hidden) in [(first_check(), true), (readiness("HTTP"), true), (check("HTTP"), false)] {
+        let mut node = node(check);
+        node.step(|naming, now| naming.retain_connection(now, &connection(1)));
+        node.publish(3, vec![at(1)]);
+        node.run_probes(100, |port| if port == 1 { Outcome::Failed } else { Outcome::Passed });
+        assert_eq!(node.ports(&CLIENT) == [2], is_hidden);
+    }
+}
+
+#[test]
+fn series_of_unchanged_registrations_counts_as_heartbeats() {
+    let mut node = node(readiness("HTTP"));
+    let register = |node: &mut TestNode, instance: Instance| {
+        node.register(instance);
+        let state = node.state(3);
+        node.run_probes(2_000, |_| Outcome::Passed);
+        state
+    };
+    assert_eq!([(); 5].map(|()| register(&mut node, at(3))), [Pending, Pending, Passing, Passing, Passing]);
+    // Each of these may be a new process.
+    let beat = Heartbeat { ip: IP.into(), port: 3, instance: None };
+    node.step(|naming, now| naming.beat(now, &web(), beat)).unwrap();
+    assert_eq!(register(&mut node, at(3)), Pending);
+    node.run_probes(14_000, |_| Outcome::Passed);
+    assert_eq!(register(&mut node, at(3)), Pending);
+    assert_eq!(register(&mut node, with(3, &[("version", "2")])), Pending);
+}
+
 #[test]
 fn cold_start_is_down_after_two_minutes_despite_restarts() {
     let mut node = TestNode::new(NamingOptions::default());

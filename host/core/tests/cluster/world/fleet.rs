@@ -53,6 +53,8 @@ pub(super) struct Process {
     pub(super) newcomer_under: Option<usize>,
     /// When it replaced the instance of another process.
     pub(super) replaced_another: Option<u64>,
+    /// Whether all nodes were ready at its start, and none listed its address.
+    pub(super) has_free_address: bool,
     /// Whether all nodes have shown it as passing.
     pub(super) is_in_service: bool,
     /// Its client, and the node and the incarnation that it has registered with.
@@ -210,6 +212,9 @@ impl World {
     fn deploy(&mut self, port: u16) {
         let works_from = if self.up_to(3) == 0 { NEVER } else { self.now + self.up_to(8_000) };
         let index = self.launch(port, works_from);
+        self.fleet.processes[index].has_free_address = (0..self.plan.nodes).all(|node| {
+            self.fleet_list(node).is_some_and(|list| list.find(FLEET_IP, port, "DEFAULT").is_none())
+        });
         self.register_process(index);
     }
 
@@ -291,12 +296,12 @@ impl World {
         } else {
             list.replacements(is_leaving).count_for(drained) > 0
         };
-        let disable = Command::PatchOverlay {
-            service: shop(),
-            metadata_id: own.metadata_id(),
-            enabled: Some(false),
-            weight: None,
-            metadata: None,
+        let service = shop();
+        let metadata_id = own.metadata_id();
+        let disable = if self.has_bug(InjectedBug::DrainsByTheFlag) {
+            Command::PatchOverlay { service, metadata_id, enabled: Some(false), weight: None, metadata: None }
+        } else {
+            Command::Drain { service, metadata_id, at: self.millis(0) }
         };
         if is_replaced && self.commit(node, &disable).is_some() {
             self.fleet.processes[index].drained = Some(self.now);
@@ -321,7 +326,10 @@ impl World {
         let Process { port, uses_grpc, .. } = self.fleet.processes[index];
         let Some((client, node)) = self.end_process(index) else { return };
         self.step(node, |naming, now| {
-            naming.deregister_at(now, &client, &shop(), Some((FLEET_IP, port)));
+            // Without a framework, an SDK only closes its connection.
+            if !uses_grpc || index.is_multiple_of(2) {
+                naming.deregister_at(now, &client, &shop(), Some((FLEET_IP, port)));
+            }
             if uses_grpc {
                 naming.end_connection(now, &client, false);
             }

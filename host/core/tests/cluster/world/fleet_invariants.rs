@@ -158,6 +158,7 @@ impl World {
     /// Checks the rules that involve origins or several nodes, between the steps of the nodes.
     pub(super) fn inspect_fleet(&mut self) {
         (0..self.plan.nodes).for_each(|node| self.assert_newcomers_held_back(node));
+        (0..self.plan.nodes).for_each(|node| self.assert_no_drain_is_inherited(node));
         self.assert_members_agree();
         for index in self.fleet.running() {
             let process = &self.fleet.processes[index];
@@ -168,6 +169,21 @@ impl World {
                     self.fleet.old_list = self.fleet_list(0).cloned();
                 }
             }
+        }
+    }
+
+    fn assert_no_drain_is_inherited(&self, node: usize) {
+        let Some(list) = self.fleet_list(node) else { return };
+        for instance in list.instances.iter().filter(|one| !one.enabled) {
+            let process = self.fleet.process(instance);
+            let is_settled = self.now > process.started.max(self.last_fault()) + AGREED_WITHIN;
+            let is_inherited = process.has_free_address && process.drained.is_none() && !process.has_stopped;
+            self.assert_unless_exempt(
+                Invariant::DrainEndsWithItsAddress,
+                !(is_inherited && is_settled),
+                &[],
+                || format!("node {node} at {}: {process:?} is {instance:?}", self.now),
+            );
         }
     }
 

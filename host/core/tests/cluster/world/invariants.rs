@@ -53,6 +53,7 @@ invariants! {
     PassBelongsToItsRegistration,
     ProbeRevivesNoRetainedInstance,
     DrainLeavesAWorkingInstance,
+    DrainEndsWithItsAddress,
     RecoveryNeedsAPass,
     SteadyInstanceCausesNoWrites,
     AbsenceRevivesNothing,
@@ -80,7 +81,7 @@ impl Invariant {
             Self::NewcomerIsHeldBack => &[ReusedAddress, ChangedBinding],
             Self::WrongCheckHidesNothing => &[LostMessages, BrokenLink, BlindMember],
             Self::MembersAgreeOnStates => &[LostMessages, BrokenLink, SavedLists],
-            Self::DrainLeavesAWorkingInstance => &[LostMessages, BrokenLink],
+            Self::DrainLeavesAWorkingInstance | Self::DrainEndsWithItsAddress => &[LostMessages, BrokenLink],
             Self::SubscriberHoldsCurrentList => &[RestartHold, SlowerClock],
             _ => &[],
         }
@@ -119,6 +120,7 @@ impl Invariant {
             Self::OnePrimary | Self::FormerPrimaryStaysOut | Self::WritersFollowAPromotion => {
                 "reference/databases.md: the recorded primary"
             }
+            Self::DrainEndsWithItsAddress => "reference/instances.md: drains",
             Self::RecoveryNeedsAPass => "reference/events.md: service.up",
         }
     }

@@ -123,6 +123,8 @@ pub(crate) enum InjectedBug {
     MissesLostConnections,
     /// Any healthy instance replaces a drained one.
     CountsPendingReplacements,
+    /// A drain overrides the flag `enabled`, instead of setting its mark.
+    DrainsByTheFlag,
     /// Any healthy instance ends an outage.
     RecoversByHealth,
     /// A heartbeat is replicated like a registration.

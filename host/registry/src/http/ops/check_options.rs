@@ -4,11 +4,19 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use muster_core::check_binding::BoundCheck;
 use muster_core::ids::ServiceKey;
+use muster_core::readiness::{KEY_READINESS, Readiness};
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
 
 /// Checks that the options of a binding would take effect.
-pub(crate) fn admit_binding(check: &BoundCheck) -> Result<(), ApiError> {
-    let options = [("readiness", check.readiness), ("protectThreshold", check.protect_threshold.is_some())];
+pub(crate) fn admit_binding(call: &Call<'_>, check: &BoundCheck) -> Result<(), ApiError> {
+    if check.settings.hide_failing().is_some() {
+        require_upgrade(call, "hideFailing")?;
+    }
+    let options = [
+        ("readiness", check.readiness),
+        ("hideFailing", check.settings.hides_failing()),
+        ("protectThreshold", check.protect_threshold.is_some()),
+    ];
     let mut chosen = options.into_iter().filter(|(_, is_set)| *is_set);
     chosen.try_for_each(|(option, _)| admit(option, &check.settings.checker))
 }
@@ -23,10 +31,26 @@ pub(crate) fn admit_cluster(
 ) -> Result<(), ApiError> {
     let metadata = call.app.published().get(service).and_then(|found| found.snapshot.metadata.clone());
     let stored = metadata.as_ref().and_then(|metadata| metadata.clusters.get(cluster));
+    if settings.readiness() != Readiness::Off
+        && stored.map(ClusterSettings::readiness) != Some(settings.readiness())
+    {
+        admit(KEY_READINESS, &settings.checker)?;
+        require_upgrade(call, KEY_READINESS)?;
+    }
     if !settings.hides_failing() || stored.is_some_and(ClusterSettings::hides_failing) {
         return Ok(());
     }
     admit(KEY_HIDE_FAILING, &settings.checker)
+}
+
+/// An older member would ignore the option, and give its clients other lists.
+fn require_upgrade(call: &Call<'_>, option: &str) -> Result<(), ApiError> {
+    if call.app.naming.is_cluster_upgraded() {
+        return Ok(());
+    }
+    Err(ApiError::illegal(format!(
+        "{option}: needs 0.10.0 on all members; upgrade them, or leave this option off"
+    )))
 }
 
 fn admit(option: &str, checker: &CheckerSettings) -> Result<(), ApiError> {

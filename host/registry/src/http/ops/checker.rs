@@ -11,7 +11,7 @@ use crate::http::forms;
 use muster_api::naming::{CheckType, DefaultCheckTiming, HealthChecker};
 use muster_api::reasons::ErrorReason;
 use muster_core::named_check::{CheckSource, SelectedCheck};
-use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
+use muster_core::persist::PREVIOUS_RELEASE;
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
 use muster_core::{ServiceKey, check_timing};
@@ -75,7 +75,7 @@ pub(crate) async fn parse(
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     // An older member would store a check that it cannot run, and misjudge its share of the instances.
-    let older_release = (!app.naming.all_members_support(MAX_COMMAND_LEVEL)).then_some(PREVIOUS_RELEASE);
+    let older_release = (!app.naming.is_cluster_upgraded()).then_some(PREVIOUS_RELEASE);
     let change = SettingsChange::new(&checker.settings, stored, older_release);
     let report = plugin.validate_change(&checker.settings, change).await;
     let SettingsReport { problems, warnings } = report.map_err(|error| ApiError::internal(&error))?;

@@ -122,7 +122,11 @@ pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
         metadata: instance.metadata.clone(),
         ..Overlay::default()
     };
-    call.app.naming.set_overlay(service, instance.metadata_id(), overlay).await?;
+    call.app.naming.set_overlay(service.clone(), instance.metadata_id(), overlay).await?;
+    // The flag defaults to true, but an update of only the weight is no request for calls.
+    if forms::enabled(call)? == Some(true) {
+        call.app.naming.end_drain(service, instance.metadata_id()).await?;
+    }
     Ok(done(call))
 }
 
@@ -135,7 +139,10 @@ pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), Ap
     let metadata = call.params.get("metadata").map(|text| forms::metadata(Some(text))).transpose()?;
     let enabled = forms::enabled(call)?;
     let weight = forms::weight(call)?;
-    call.app.naming.patch_overlay(service, instance.metadata_id(), enabled, weight, metadata).await?;
+    call.app.naming.patch_overlay(service.clone(), instance.metadata_id(), enabled, weight, metadata).await?;
+    if enabled == Some(true) {
+        call.app.naming.end_drain(service, instance.metadata_id()).await?;
+    }
     Ok(())
 }
 

@@ -19,6 +19,7 @@ use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
+use muster_core::readiness::{HOLD_BACK, KEY_READINESS};
 use muster_core::service::{
     CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP,
     KEY_MAY_BE_EMPTY, KEY_RETIRED_AT, ServiceMetadata,
@@ -224,6 +225,9 @@ pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
     let metadata = forms::metadata(call.params.get("metadata"))?;
     check_timing::validate(&metadata).map_err(invalid_timing)?;
     validate_flags(&metadata, &[KEY_BATCHES, KEY_HIDE_FAILING])?;
+    if metadata.get(KEY_READINESS) != Some(HOLD_BACK) {
+        validate_flags(&metadata, &[KEY_READINESS])?;
+    }
     Ok(metadata)
 }
 

@@ -20,6 +20,7 @@ use muster_core::check_binding::{
 use muster_core::check_timing;
 use muster_core::health::CheckRules;
 use muster_core::persist::Command;
+use muster_core::readiness::Readiness;
 use muster_core::scope::Scope;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_protocols::http::V3;
@@ -52,7 +53,7 @@ fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
     let knows_options = !call.agent().starts_with("muster/0.6.");
     let redacted = |check: &BoundCheck| CheckDefinition {
         health_checker: checker::view_for(&call.app.plugins, &check.settings.checker, writable),
-        readiness: check.readiness && knows_options,
+        readiness: (check.readiness && knows_options).then_some(true),
         protect_threshold: check.protect_threshold.filter(|_| knows_options).map(decimal),
         ..check.into()
     };
@@ -60,6 +61,8 @@ fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
         scope: stored.scope.clone(),
         check: stored.check.as_ref().map(redacted),
         previous: stored.previous.as_ref().map(redacted),
+        holds_back: stored.check.as_ref().is_some_and(|check| check.effective_readiness() != Readiness::Off),
+        hide_failing: stored.check.as_ref().and_then(|check| check.settings.hide_failing()),
         writable,
     }
 }
@@ -125,17 +128,27 @@ async fn parse(
     if check.protect_threshold.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
         return Err(ApiError::illegal("protectThreshold: must be from 0 to 1"));
     }
-    let (checker, warnings) =
+    let (checker, mut warnings) =
         checker::parse(call, &json!(check.health_checker).to_string(), checker_of(stored.as_ref())).await?;
     let settings = ClusterSettings { checker, metadata, ..ClusterSettings::default() }.with_port(check.port);
     let bound = BoundCheck {
         settings,
         port_key: check.port_key,
         allow_empty: check.allow_empty,
-        readiness: check.readiness,
+        readiness: false,
         protect_threshold: check.protect_threshold.map(|share| share as f32),
     };
-    check_options::admit_binding(&bound)?;
+    let is_upgraded = call.app.naming.is_cluster_upgraded();
+    let stored = stored.and_then(|row| row.check).filter(|stored| !stored.settings.checker.is_none());
+    let is_first = stored.is_none() && !bound.settings.checker.is_none();
+    if is_first && !is_upgraded && check.readiness.is_none() {
+        warnings.push("until all members are upgraded, only --readiness holds back new instances".into());
+    }
+    let defaults =
+        BoundCheck { settings: bound.settings.clone().with_default_options(), ..BoundCheck::default() };
+    let replaced = stored.as_ref().or((is_first && is_upgraded).then_some(&defaults));
+    let bound = bound.with_options(check.readiness, check.hide_failing, replaced);
+    check_options::admit_binding(call, &bound)?;
     Ok((bound, warnings))
 }
 

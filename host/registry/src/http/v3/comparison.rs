@@ -38,11 +38,9 @@ pub(super) async fn run(
     let current = call.app.published().check_rules();
     let row = StoredBinding::next(current.binding(scope), scope.clone(), Some(check.clone()));
     let bound = current.bindings().iter().filter(|binding| binding.stored.check.is_some()).count();
-    let drops_readiness = |old: Option<&BoundCheck>| !check.readiness && old.is_some_and(|old| old.readiness);
     let mut result = BindingComparison {
         exists: row.previous.is_some(),
         stored: row.previous == row.check,
-        ends_readiness: drops_readiness(row.previous.as_ref()),
         room: Some(MAX_CHECK_BINDINGS.saturating_sub(bound)),
         warnings: Vec::new(),
         services: Vec::new(),
@@ -74,8 +72,6 @@ pub(super) async fn run(
         let has_own_check =
             |one: &mut CoveredInstance| own_checks.contains(&(key.clone(), &*one.instance.cluster));
         coverage.overridden += coverage.covered.extract_if(.., has_own_check).count();
-        let mut old_checks = coverage.covered.iter().map(|one| current.select(&key, &one.instance, None));
-        result.ends_readiness |= old_checks.any(|old| drops_readiness(old.bound()));
         let covered = coverage.covered.len();
         if covered + coverage.overridden + coverage.copied == 0 {
             continue;

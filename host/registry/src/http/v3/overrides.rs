@@ -20,7 +20,7 @@ async fn remove(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     let parse = |name: &str| {
         OverrideField::from_name(name).ok_or_else(|| {
-            ApiError::illegal("Param 'fields' is illegal, it should list enabled, weight or metadata")
+            ApiError::illegal("Param 'fields' is illegal, it should list enabled, drain, weight or metadata")
         })
     };
     // A blank value, such as an unset variable, must not select all fields.

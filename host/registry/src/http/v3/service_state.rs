@@ -16,6 +16,7 @@ use muster_core::access::Action;
 use muster_core::instance::Instance;
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::naming::{Origins, OverriddenInstance, ServiceSnapshot};
+use muster_core::readiness::Readiness;
 use muster_protocols::http::{V3, respond};
 use muster_protocols::{async_handler, route};
 use serde::{Serialize, Serializer};
@@ -154,7 +155,7 @@ fn check_state(
     EffectiveCheck {
         cluster_name: cluster.to_owned(),
         health_checker,
-        readiness: bound.is_some_and(|bound| bound.readiness),
+        readiness: check.readiness() == Readiness::Full,
         protect_threshold: bound.and_then(|bound| bound.protect_threshold).map(service::decimal),
         port: (!check.settings.use_instance_port).then_some(check.settings.check_port),
         metadata: pairs(&check.settings.metadata),
@@ -174,7 +175,11 @@ async fn validate_check(call: &Call<'_>) -> Result<ValidatedCheck, ApiError> {
     let stored = metadata.as_ref().and_then(|metadata| metadata.clusters.get(forms::cluster(call)));
     let stored = stored.map(|settings| &settings.checker);
     let (parsed, warnings) = service::parse_checker(call, stored).await?;
-    Ok(ValidatedCheck { stored: stored == Some(&parsed), warnings })
+    Ok(ValidatedCheck {
+        stored: stored == Some(&parsed),
+        supports_readiness: call.app.naming.is_cluster_upgraded(),
+        warnings,
+    })
 }
 
 /// Removes the stored settings of a service cluster, so that its named or default check applies again.

@@ -4,7 +4,7 @@ import { dotted } from '../../../lib/format';
 import { Notice } from '../../../ui/Notice';
 import { scopeText } from '../bindings/describe';
 import { t as serviceText } from '../text';
-import { BATCHES, checkerOf, HIDE_FAILING } from './checkFields';
+import { BATCHES, checkerOf, HIDE_FAILING, hasReadinessTiming, holdsBack, READINESS } from './checkFields';
 import { MASKED } from './checkTypes';
 import { type EffectiveCheck, isCopy } from './effectiveCheck';
 import { settingLabel } from './SettingField';
@@ -23,6 +23,7 @@ export const FIELD_LABELS: Record<string, string> = {
   threshold: serviceText.threshold,
   readiness: t.readiness,
   allowEmpty: t.allowEmpty,
+  [READINESS]: t.readiness,
   [HIDE_FAILING]: t.hideFailing,
   [BATCHES]: t.batches,
   metadata: serviceText.metadata,
@@ -30,7 +31,8 @@ export const FIELD_LABELS: Record<string, string> = {
 
 function valueText(name: string, value = ''): string {
   if (name === BATCHES) return value === 'false' ? t.off : t.on;
-  if (['readiness', 'allowEmpty', HIDE_FAILING].includes(name)) return value === 'true' ? t.on : t.off;
+  if (['readiness', READINESS].includes(name)) return holdsBack(value) ? t.on : t.off;
+  if (['allowEmpty', HIDE_FAILING].includes(name)) return value === 'true' ? t.on : t.off;
   return value;
 }
 
@@ -46,7 +48,7 @@ export function changesOf({ type, saved, settings, fields, initial }: Draft, sec
   };
   // Readiness has its own defaults for the interval and the timeout.
   const usesDefaults = TIMING.some(({ field, property }) => property.endsWith('Millis') && !fields[field]);
-  const changesDefaults = type !== 'NONE' && usesDefaults && initial.readiness !== fields.readiness;
+  const changesDefaults = type !== 'NONE' && usesDefaults && hasReadinessTiming(initial) !== hasReadinessTiming(fields);
   return [
     ...describe(t.type, checkerOf(initial).type, type),
     ...Object.keys({ ...saved, ...settings }).flatMap((key) =>

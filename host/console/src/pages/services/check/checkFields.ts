@@ -7,6 +7,9 @@ import { TIMING } from './TimingFields';
 
 export const BATCHES: string = metadataField('muster.check.batches');
 export const HIDE_FAILING: string = metadataField('muster.check.hide-failing');
+export const READINESS: string = metadataField('muster.check.readiness');
+/** The readiness that changes no timing. With `true`, the interval and the timeout have other defaults. */
+export const HOLD_BACK = 'hold-back';
 
 type Definition = Partial<Schemas['CheckDefinition']> & Pick<Schemas['CheckDefinition'], 'healthChecker'>;
 
@@ -31,15 +34,32 @@ export function storedFields(check: EffectiveCheck): Fields {
     };
   }
   const bound = check.binding?.check ?? NEW_BINDING;
+  const holdBack = check.binding?.holdsBack ? HOLD_BACK : '';
   return filled({
     checker: checkerField(bound.healthChecker.type, storedValues(bound.healthChecker)),
     port: String(bound.port ?? ''),
     portKey: bound.portKey ?? '',
     threshold: String(bound.protectThreshold ?? ''),
-    readiness: bound.readiness ? 'true' : '',
+    readiness: bound.readiness ? 'true' : holdBack,
     allowEmpty: bound.allowEmpty ? 'true' : '',
     ...Object.fromEntries(TIMING.map(({ field, property }) => [field, String(bound[property] ?? '')])),
   });
+}
+
+/** Returns the options with which the first check of a service cluster starts. */
+export function defaultOptions(check: EffectiveCheck): Fields {
+  if (check.kind !== 'cluster') return {};
+  const isFirst = check.cluster.source.kind !== 'api' || check.cluster.healthChecker.type === 'NONE';
+  return isFirst ? { [READINESS]: HOLD_BACK, [HIDE_FAILING]: 'true' } : {};
+}
+
+export function holdsBack(readiness: string | undefined): boolean {
+  return readiness === 'true' || readiness === HOLD_BACK;
+}
+
+/** Returns whether the interval and the timeout default to those of `--readiness`. */
+export function hasReadinessTiming(fields: Fields): boolean {
+  return (fields.readiness ?? fields[READINESS]) === 'true';
 }
 
 export function clusterRequest({ id, cluster }: ClusterCheck, fields: Fields): Input<'/v3/admin/ns/cluster', 'put'> {
@@ -60,7 +80,7 @@ export function bindingDefinition(fields: Fields): Definition {
     port: Number(fields.port) || null,
     portKey: fields.portKey?.trim() || null,
     allowEmpty: !!fields.allowEmpty,
-    readiness: !!fields.readiness || undefined,
+    readiness: fields.readiness === HOLD_BACK ? undefined : !!fields.readiness,
     protectThreshold: Number(fields.threshold) || undefined,
   };
 }

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { formatMetadata } from '../metadata';
 import { type Fields, metadataOf } from '../useSettingsForm';
-import { BATCHES, checkerField, checkerOf, HIDE_FAILING, storedFields } from './checkFields';
+import { BATCHES, checkerField, checkerOf, defaultOptions, HIDE_FAILING, READINESS, storedFields } from './checkFields';
 import { filled, storedValues, type Values } from './checkTypes';
 import type { EffectiveCheck } from './effectiveCheck';
 import { TIMING } from './TimingFields';
@@ -21,9 +21,9 @@ export interface Draft {
   initial: Fields;
 }
 
-const WITH_CONTROL = [BATCHES, HIDE_FAILING, ...TIMING.map(({ field }) => field)];
+const WITH_CONTROL = [BATCHES, HIDE_FAILING, READINESS, ...TIMING.map(({ field }) => field)];
 /** The node refuses these with the type `NONE`. */
-const NEED_CHECK = { readiness: '', threshold: '', [HIDE_FAILING]: '' };
+const NEED_CHECK = { readiness: '', threshold: '', [HIDE_FAILING]: '', [READINESS]: '' };
 
 function initialFields(check: EffectiveCheck): Fields {
   const stored = Object.entries(storedFields(check));
@@ -34,6 +34,7 @@ function initialFields(check: EffectiveCheck): Fields {
     check.kind === 'cluster' && check.detail.service.ephemeral && check.cluster.checked && !check.cluster.probesBatches;
   return filled({
     [BATCHES]: skipsBatches ? 'false' : '',
+    ...(checkerOf(storedFields(check)).type !== 'NONE' && defaultOptions(check)),
     ...Object.fromEntries(stored.filter((entry) => !isText(entry))),
     metadata,
   });
@@ -45,7 +46,7 @@ export function useDraft(check: EffectiveCheck): Draft {
   const [type, setType] = useState(stored.type);
   // A look at another type must not lose what was typed.
   const [settingsByType, setSettingsByType] = useState({ [type]: storedValues(stored) });
-  const [fields, setFields] = useState(initial);
+  const [fields, setFields] = useState({ ...defaultOptions(check), ...initial });
   const settings = settingsByType[type] ?? {};
   return {
     type,

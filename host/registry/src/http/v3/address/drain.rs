@@ -13,9 +13,10 @@ use futures_util::future::try_join_all;
 use http::StatusCode;
 use muster_api::naming::{AddressInstance, DrainAddress, describe_refusals};
 use muster_api::reasons::ErrorReason;
-use muster_core::Millis;
 use muster_core::access::Action;
+use muster_core::{Millis, ServiceKey};
 use muster_raft::AuditContext;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -24,6 +25,14 @@ const RETRY_TIMEOUT: Millis = Millis::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Time until a refusal is final in a cluster. A pass that the caller has seen may still be on its way here.
 const REPLICATION_GRACE: Millis = Millis::from_secs(1);
+
+/// What the attempts of a drain have done so far.
+#[derive(Default)]
+struct DrainProgress {
+    is_committed: bool,
+    /// The instances that they have found, by `ip:port:cluster`.
+    seen: BTreeSet<(ServiceKey, String)>,
+}
 
 pub(super) async fn run(call: &Call<'_>) -> HttpResult {
     let DrainAddress { ip, port, namespace_id, force } = call.parse()?;
@@ -41,13 +50,15 @@ pub(super) async fn run(call: &Call<'_>) -> HttpResult {
 async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, ApiError> {
     let started = call.app.clock.now();
     let mut effect = "nothing was disabled";
+    let mut progress = DrainProgress::default();
     loop {
         let elapsed = call.app.clock.now().since(started);
-        let outcome = match attempt(call, host, force).await {
+        let outcome = match attempt(call, host, force, &mut progress).await {
             Ok(ControlFlow::Break(state)) => return Ok(state),
             Ok(ControlFlow::Continue(outcome)) => outcome,
             Err(error) => error.into(),
         };
+        progress.is_committed |= matches!(outcome, DrainOutcome::Committed);
         if !matches!(outcome, DrainOutcome::Refused(_)) {
             effect = "the drain may have disabled only some instances";
         }
@@ -80,12 +91,21 @@ async fn attempt(
     call: &Call<'_>,
     host: &Host,
     force: bool,
+    progress: &mut DrainProgress,
 ) -> Result<ControlFlow<HostState, DrainOutcome>, ApiError> {
     let naming = &call.app.naming;
     naming.read_barrier().await?;
     let state = host.state_for(call).await?;
-    let commands = state.drain_commands();
-    if commands.is_empty() {
+    let commands = state.drain_commands(call.app);
+    // The leader may not know yet that all members are upgraded, and then sets no marks.
+    let is_disabled = progress.is_committed && state.targets(AddressInstance::needs_drain).next().is_none();
+    let listed: BTreeSet<_> = state.targets(|_| true).collect();
+    progress.seen.extend(listed.iter().cloned());
+    if commands.is_empty() || is_disabled {
+        // No member may have seen such an address leave with its mark, which the next process would get.
+        for (service, id) in progress.seen.difference(&listed).cloned() {
+            naming.end_drain(service, id).await?;
+        }
         return Ok(ControlFlow::Break(state));
     }
     if !force && !state.refusals.is_empty() {

@@ -143,19 +143,35 @@ impl HostState {
         }));
     }
 
-    /// Returns the writes that a drain still has to make.
-    pub(super) fn drain_commands(&self) -> Vec<Command> {
-        let disable = |found: &AddressInstance| {
+    /// Returns the service and the `ip:port:cluster` of each instance that the caller may change, and that
+    /// `is_selected`.
+    pub(super) fn targets(
+        &self,
+        is_selected: impl Fn(&AddressInstance) -> bool,
+    ) -> impl Iterator<Item = (ServiceKey, String)> {
+        self.instances.iter().filter(move |found| found.writable && is_selected(found)).map(|found| {
             let InstanceState { ip, port, cluster_name, .. } = &found.instance;
-            let instance = Instance { cluster: cluster_name.as_str().into(), ..Instance::new(ip, *port) };
-            Command::PatchOverlay {
-                service: found.service(),
-                metadata_id: instance.metadata_id(),
-                enabled: Some(false),
-                weight: None,
-                metadata: None,
-            }
+            (found.service(), Instance::metadata_id_of(ip, *port, cluster_name))
+        })
+    }
+
+    /// Returns the writes that a drain still has to make.
+    pub(super) fn drain_commands(&self, app: &NamingApi) -> Vec<Command> {
+        if app.naming.is_cluster_upgraded() {
+            // A disabled instance gets the mark too, or an update of its weight would enable it.
+            let at = app.clock.date();
+            let unmarked = self.targets(|found| !found.is_drained() && !found.is_copied());
+            return unmarked
+                .map(|(service, metadata_id)| Command::Drain { service, metadata_id, at })
+                .collect();
+        }
+        let disable = |(service, metadata_id)| Command::PatchOverlay {
+            service,
+            metadata_id,
+            enabled: Some(false),
+            weight: None,
+            metadata: None,
         };
-        self.instances.iter().filter(|found| found.writable && found.needs_drain()).map(disable).collect()
+        self.targets(AddressInstance::needs_drain).map(disable).collect()
     }
 }

@@ -31,6 +31,11 @@ async fn list(call: &Call<'_>) -> HttpResult {
     }
     let complete = host::may_read_all(call, namespace_id.as_deref());
     let state = Host::find(call, ip, port, namespace_id).await?.state_for(call).await?;
-    let list = AddressInstances { complete, instances: state.instances, drain_refusals: state.refusals };
+    let list = AddressInstances {
+        complete,
+        instances: state.instances,
+        drain_refusals: state.refusals,
+        marks_drains: call.app.naming.is_cluster_upgraded(),
+    };
     long_reply::json(call, list.instances.len(), reply::enveloped(list)).await
 }
