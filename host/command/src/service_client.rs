@@ -165,6 +165,7 @@ impl ServiceClient<'_> {
                 self.write(DeregisterInstance {
                     instance: self.instance(instance),
                     ephemeral: Some(*ephemeral),
+                    remove_overrides: true,
                 })
                 .await
             }

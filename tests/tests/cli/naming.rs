@@ -153,7 +153,7 @@ fn overrides_are_shown_and_reset_and_enable_leaves_none() {
 }
 
 #[test]
-fn overrides_that_outlive_their_instance_can_be_removed() {
+fn overrides_end_with_a_removal_and_outlive_a_deregistration_through_nacos_api() {
     let node = Node::start();
     let register = |node: &Node| exits(node, 0, "instance register web 127.0.0.5:80");
     exits(&node, 0, "service create web -m muster.keep=true");
@@ -161,7 +161,8 @@ fn overrides_that_outlive_their_instance_can_be_removed() {
     register(&node);
     node.put("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false&weight=5").ok();
     exits(&node, 0, "instance disable web 127.0.0.5:80");
-    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    let deregister = "/nacos/v3/admin/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false";
+    node.delete(deregister).data();
 
     prints(&node, 1, "instance enable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
     prints(&node, 1, "instance enable wbe 127.0.0.5:80", "there is no service wbe");
@@ -169,10 +170,24 @@ fn overrides_that_outlive_their_instance_can_be_removed() {
     register(&node);
     assert_eq!(hosts(&node, "web")[0]["weight"], 5.0);
 
-    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    node.delete(deregister).data();
     prints(&node, 0, "instance reset web 127.0.0.5:80", "is not registered");
     register(&node);
     assert_eq!(hosts(&node, "web")[0]["weight"], 1.0);
+
+    write(&node, "[[service]]\nname = \"web\"\nmetadata = { \"muster.keep\" = \"true\" }\n");
+    for removal in ["instance deregister web 127.0.0.5:80", "apply services.toml --prune"] {
+        node.put("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false&weight=0").ok();
+        exits(&node, 0, "instance disable web 127.0.0.5:80");
+        exits(&node, 0, removal);
+        exits(&node, 0, "instance register web 127.0.0.5:80 --weight 3");
+        assert_eq!(hosts(&node, "web")[0]["weight"], 3.0, "{removal}");
+    }
+
+    node.post("/nacos/v1/ns/instance?serviceName=app&ip=127.0.0.5&port=80").ok();
+    exits(&node, 0, "instance disable app 127.0.0.5:80");
+    node.delete(format!("{}&removeOverrides=true", deregister.replace("=web", "=app"))).data();
+    assert_eq!(hosts(&node, "app"), json!([]), "an ephemeral instance stays, and stays disabled");
 }
 
 #[test]

@@ -60,6 +60,10 @@ types! {
         pub instance: InstanceParams,
         /// Default: the switch `defaultInstanceEphemeral`.
         pub ephemeral: Option<bool>,
+        /// Also end the overrides of a persistent instance in `clusterName`. Otherwise they outlive it, as in
+        /// Nacos, and apply to the next instance at its address.
+        #[serde(default)]
+        pub remove_overrides: bool,
     }
 
     /// Override the given values of an instance.

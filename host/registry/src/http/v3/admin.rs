@@ -1,5 +1,6 @@
 //! `/v3/admin/ns`.
 
+use super::overrides;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::instance::BatchEdit;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<api::RegisterInstance>(V3, async_handler!(instance::register));
-    table.route::<api::DeregisterInstance>(V3, async_handler!(instance::deregister));
+    table.route::<api::DeregisterInstance>(V3, async_handler!(overrides::deregister));
     table.route::<api::UpdateInstance>(V3, async_handler!(instance::update));
     table.route::<api::GetInstance>(V3, RouteHandler::Immediate(detail));
     table.route::<api::PatchInstance>(V3, async_handler!(patch));

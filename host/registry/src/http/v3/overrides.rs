@@ -3,6 +3,7 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::{catch_up, instance};
+use crate::http::params::BoolSyntax;
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, reply};
 use muster_api::naming::RemoveOverrides;
@@ -36,4 +37,31 @@ async fn remove(call: &Call<'_>) -> HttpResult {
         instance::find(call, &service)?;
     }
     Ok(reply::data_ok())
+}
+
+/// Deregisters an instance. With `removeOverrides`, it then removes the overrides of a persistent one; those
+/// of an ephemeral one always end with its deregistration.
+pub(super) async fn deregister(call: &Call<'_>) -> HttpResult {
+    if call.params.flag("removeOverrides", BoolSyntax::Strict)? != Some(true) {
+        return instance::deregister(call).await;
+    }
+    let (service, removed) = forms::instance(call)?;
+    // In the other order, consumers would get a disabled instance for a moment.
+    let response = instance::deregister(call).await?;
+    // A request that names the wrong kind has removed nothing.
+    let is_listed = call
+        .app
+        .published()
+        .get_own(&service)
+        .is_some_and(|published| published.snapshot.instances.has_address(&removed.ip, removed.port));
+    if !removed.ephemeral && !is_listed {
+        let fields = OverrideField::ALL.to_vec();
+        call.app.naming.remove_overrides(service, removed.metadata_id(), fields).await.map_err(|error| {
+            ApiError::server_error(&format!(
+                "the instance is deregistered, but may have left overrides; remove them with \
+                 `muster instance reset`: {error}"
+            ))
+        })?;
+    }
+    Ok(response)
 }
