@@ -65,7 +65,8 @@ pub struct AuditEntry {
     /// Originator of the change.
     #[serde(rename = "by")]
     pub actor: AuditActor,
-    /// Description of an operation that changes no row, such as removing a member.
+    /// Description of an operation that changes no row, such as removing a member, or the purpose of the
+    /// changes.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub note: Box<str>,
     /// Changed resources.

@@ -45,7 +45,7 @@ types! {
         pub by: Option<String>,
         /// The caller's address. Empty for the node itself.
         pub from: String,
-        /// Describes an operation that changed no object.
+        /// Describes an operation that changed no object. With changes, it is `rollback` or empty.
         pub note: String,
         pub altered: Vec<AuditChange>,
         /// The number of changes that are not listed.

@@ -39,7 +39,7 @@ async fn submit(call: &Call<'_>) -> Result<SubmittedChange, ApiError> {
     let proposal = if is_proposed {
         Some(Box::pin(configs.propose(admitted?, &author)).await?.into())
     } else {
-        Box::pin(configs.commit(admitted?, &author)).await?;
+        common::noting_rollback(call, Box::pin(configs.commit(admitted?, &author))).await?;
         None
     };
     Ok(SubmittedChange { proposal, review: ChangeReview { refusal: None, edits } })

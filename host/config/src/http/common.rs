@@ -7,6 +7,7 @@ use crate::error::summarise_findings;
 use crate::guards::{GuardError, WriteGuards};
 use crate::{Author, LoadedVersion, Publication, PublishWarnings, version_of};
 use ::http::{HeaderName, HeaderValue};
+use muster_api::headers::ROLLBACK_HEADER;
 use muster_core::config::{
     BETA, ConfigKey, ConfigOp, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace,
     parse_tags,
@@ -19,6 +20,7 @@ use muster_protocols::http::header_text;
 use muster_protocols::http::params::{BoolSyntax, is_true};
 use muster_protocols::http::reply::HttpResponse;
 use muster_protocols::http::router::{ApiVersion, HttpResult};
+use muster_raft::AuditContext;
 use std::collections::HashSet;
 
 /// Returns the client's tag from the request header.
@@ -93,9 +95,17 @@ pub(super) fn keeps_valid(call: &Call<'_>) -> Result<bool, ApiError> {
 pub(super) async fn apply_publish(call: &Call<'_>, change: Change) -> Result<PublishWarnings, ApiError> {
     let configs = &call.app.configs;
     if call.params.flag("skipIdentical", BoolSyntax::Strict)? == Some(true) {
-        return Ok(configs.apply_unless_stored(change, author(call)).await?);
+        return Ok(noting_rollback(call, Box::pin(configs.apply_unless_stored(change, author(call)))).await?);
     }
-    Ok(configs.apply(change, author(call)).await?)
+    Ok(noting_rollback(call, Box::pin(configs.apply(change, author(call)))).await?)
+}
+
+/// Runs `write`. Its audit entry notes a rollback if the request says that it is one.
+pub(super) async fn noting_rollback<F: Future>(call: &Call<'_>, write: F) -> F::Output {
+    match call.header(ROLLBACK_HEADER).filter(|value| is_true(value)).and_then(|_| AuditContext::current()) {
+        Some(context) => context.with_note("rollback").scope(write).await,
+        None => write.await,
+    }
 }
 
 /// Reads the parameters of a publish.

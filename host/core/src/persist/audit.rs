@@ -126,7 +126,31 @@ pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceCha
             fields,
         });
     }
-    Ok((described, u32::try_from(named().count().saturating_sub(MAX_ROWS_PER_ENTRY)).unwrap_or(u32::MAX)))
+    let further = further_proposed(&changes);
+    let total = named().count() + further.len();
+    described.extend(further.into_iter().take(MAX_ROWS_PER_ENTRY - described.len()).map(|config| {
+        let resource = format!("proposal for configuration {config}").into();
+        ResourceChange { resource, existed: true, exists: true, fields: Vec::new() }
+    }));
+    Ok((described, u32::try_from(total.saturating_sub(MAX_ROWS_PER_ENTRY)).unwrap_or(u32::MAX)))
+}
+
+/// Returns the configurations of changed proposals that no row is named after. An entry lists them without
+/// fields, so that it is found by each name.
+fn further_proposed(changes: &[RowChange]) -> BTreeSet<&ConfigKey> {
+    let mut named = BTreeSet::new();
+    let mut proposed = BTreeSet::new();
+    for RowChange { key, row } in changes {
+        match (key, row) {
+            (RowKey::Config(config), _) => named.extend([config]),
+            (_, Some(Row::ProposedChange(proposal))) => {
+                named.extend(proposal.keys().next());
+                proposed.extend(proposal.keys());
+            }
+            _ => {}
+        }
+    }
+    &proposed - &named
 }
 
 /// Returns the display name of a row, or `None` for an auxiliary row.

@@ -28,6 +28,8 @@ tokio::task_local! {
 pub struct AuditContext {
     actor: AuditActor,
     at: Millis,
+    /// The purpose of the write, or empty.
+    note: &'static str,
     /// Health transitions caused by the write.
     transitions: Arc<[ResourceChange]>,
     wrote: Arc<AtomicBool>,
@@ -36,13 +38,19 @@ pub struct AuditContext {
 impl AuditContext {
     /// Creates a context for a request of `actor` at Unix time `at`.
     pub fn new(actor: AuditActor, at: Millis) -> Self {
-        Self { actor, at, transitions: Arc::default(), wrote: Arc::default() }
+        Self { actor, at, note: "", transitions: Arc::default(), wrote: Arc::default() }
     }
 
     /// Creates a context for health transitions, or `None` if there are none.
     pub fn for_health_checks(transitions: Vec<ResourceChange>, at: Millis) -> Option<Self> {
         let actor = AuditActor { name: Some(HEALTH_CHECK_ACTOR.into()), from: "".into() };
         (!transitions.is_empty()).then(|| Self { transitions: transitions.into(), ..Self::new(actor, at) })
+    }
+
+    /// Returns a context whose entries have `note`.
+    #[must_use]
+    pub fn with_note(self, note: &'static str) -> Self {
+        Self { note, ..self }
     }
 
     /// Returns the principal.
@@ -66,7 +74,7 @@ impl AuditContext {
     }
 
     fn entry(self) -> AuditEntry {
-        AuditEntry { at: self.at, actor: self.actor, note: "".into(), changes: Vec::new(), omitted: 0 }
+        AuditEntry { at: self.at, actor: self.actor, note: self.note.into(), changes: Vec::new(), omitted: 0 }
     }
 }
 

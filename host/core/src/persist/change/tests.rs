@@ -171,3 +171,25 @@ fn an_approval_keeps_a_newer_description_unless_the_author_has_edited_it() {
         }
     }
 }
+
+#[test]
+fn the_audit_entry_of_a_proposal_names_each_configuration_once() {
+    let names = |rows: &MemoryRows, command| {
+        let Ok((changes, omitted)) =
+            crate::persist::describe(rows, &Command::ConfigChange(Box::new(command)));
+        (Vec::from_iter(changes.iter().filter_map(crate::audit::ResourceChange::config)), omitted)
+    };
+    let proposal = |count: usize| ChangeCommand::Propose {
+        id: "p".into(),
+        author_names: Vec::new(),
+        edits: (0..count).map(|number| publish(&number.to_string(), "a")).collect(),
+        bytes: 0,
+        replaces: Vec::new(),
+        forget: Vec::new(),
+        keeps_bases: true,
+    };
+    let rows = MemoryRows::default();
+    assert_eq!(names(&rows, proposal(3)), (["0", "1", "2"].map(key).to_vec(), 0));
+    let (listed, omitted) = names(&rows, proposal(25));
+    assert_eq!((listed.len(), omitted), (20, 5));
+}
