@@ -48,7 +48,7 @@ async fn fetch(IncidentArgs { namespace, server, .. }: &IncidentArgs) -> Result<
     if list.incident_count == 0
         && list.problem_count == 0
         && let Some(id) = &request.namespace_id
-        && namespaces::missing(server, id).await.is_some()
+        && namespaces::missing(server, id).await?.is_some()
     {
         return Err(Failure::failed(format!("the namespace {id} does not exist, or you may not read it")));
     }

@@ -188,8 +188,11 @@ async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), Failure> {
     let request = DeleteNamespace { namespace_id, force };
     target.server.call(&request).await?;
     print_line(&format!("Deleted namespace {}.", request.namespace_id));
-    // The caller may lack the permission to list them. The status names them too.
-    let bindings = target.server.call(&ListCheckBindings {}).await.map(|all| all.data).unwrap_or_default();
+    let bindings = target.server.call(&ListCheckBindings {}).await.map(|all| all.data);
+    let bindings = bindings.unwrap_or_else(|failure| {
+        warn(format!("cannot tell whether a check stays bound to it: {failure}"));
+        Vec::new()
+    });
     for binding in bindings {
         if binding.check.is_some() && binding.scope.namespace == request.namespace_id {
             warn(format!("a check stays bound to {}; remove it with `muster check unbind`", binding.scope));

@@ -44,9 +44,18 @@ pub(crate) struct ServiceArgs {
 
 impl ServiceArgs {
     pub(crate) async fn client(&self) -> Result<ServiceClient<'_>, Failure> {
+        Ok(self.client_in(&self.scope.namespace_id().await?))
+    }
+
+    /// Like [`Self::client`], for an undo or a wait; see [`namespaces::resolve_or_assume_id`].
+    pub(crate) async fn client_or_assume_id(&self) -> Result<ServiceClient<'_>, Failure> {
+        let ScopeArgs { server, namespace, .. } = &self.scope;
+        Ok(self.client_in(&namespaces::resolve_or_assume_id(server, namespace).await?))
+    }
+
+    fn client_in(&self, namespace_id: &str) -> ServiceClient<'_> {
         let (group, name) = self.name.split_once("@@").unwrap_or((self.scope.group(), &self.name));
-        let key = ServiceKey::new(&self.scope.namespace_id().await?, group, name);
-        Ok(ServiceClient { server: &self.scope.server, key })
+        ServiceClient { server: &self.scope.server, key: ServiceKey::new(namespace_id, group, name) }
     }
 }
 

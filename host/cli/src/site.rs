@@ -197,7 +197,11 @@ async fn test(
     let settings = Settings::discover(config).map_err(Failure::usage)?;
     let site = find_site(&settings, name)?;
     let secrets = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
-    let own_id = server.call(&GetClusterId {}).await.ok().and_then(|identity| identity.data.id);
+    let own_id = server.call(&GetClusterId {}).await.map(|identity| identity.data.id);
+    let own_id = own_id.unwrap_or_else(|failure| {
+        warn(format!("cannot tell whether the site is this cluster itself: {failure}"));
+        None
+    });
     let mut source = Source::new(site.clone(), secrets);
     let mut report = TestReport::default();
     let mut first = None;

@@ -1,6 +1,7 @@
 //! The namespaces of a node, and the rule by which a command-line argument selects one.
 
 use crate::node_api::NodeClient;
+use crate::node_error::NodeError;
 use crate::{Failure, warn};
 use muster_api::namespaces::{ListNamespaces, Namespace};
 use muster_core::config::canonical_namespace;
@@ -30,36 +31,74 @@ pub fn select<'a>(namespaces: &'a [Namespace], argument: &str) -> Result<Option<
     }
 }
 
+/// Returns the namespaces in which to look up `argument`, or `None` if the caller may not list them.
+///
+/// # Errors
+/// Fails if the request does for another reason.
+pub async fn list(server: &NodeClient, argument: &str) -> Result<Option<Vec<Namespace>>, Failure> {
+    match server.call(&ListNamespaces {}).await {
+        Ok(namespaces) => Ok(Some(namespaces.data)),
+        Err(failure) if failure.error.is_denied() || matches!(*failure.error, NodeError::Local(_)) => {
+            Ok(None)
+        }
+        Err(mut failure) => {
+            failure.hint +=
+                &format!("\ncannot look up the namespace {argument:?}; try again once the node responds");
+            Err(failure.into())
+        }
+    }
+}
+
 /// Returns the ID of the namespace that `argument` selects.
 /// A namespace need not be created before it is used, so an unknown argument is an ID, with a warning.
 ///
 /// # Errors
-/// See [`select`].
+/// See [`list`] and [`select`]. If a name were taken as an ID, a write would create another namespace.
 pub async fn resolve(server: &NodeClient, argument: &str) -> Result<String, Failure> {
     if canonical_namespace(argument) == PUBLIC {
         return Ok(argument.to_owned());
     }
-    // An ID must work for a caller who cannot list namespaces.
-    // The command's own request reports other errors.
-    let Ok(namespaces) = server.call(&ListNamespaces {}).await else {
+    id_among(list(server, argument).await?, argument)
+}
+
+/// Like [`resolve`], but takes `argument` as an ID if the namespaces cannot be listed. This suits an undo and
+/// a wait, which create nothing, and fail if their object is not there.
+///
+/// # Errors
+/// See [`select`].
+pub async fn resolve_or_assume_id(server: &NodeClient, argument: &str) -> Result<String, Failure> {
+    if canonical_namespace(argument) == PUBLIC {
+        return Ok(argument.to_owned());
+    }
+    id_among(list(server, argument).await.unwrap_or_default(), argument)
+}
+
+fn id_among(namespaces: Option<Vec<Namespace>>, argument: &str) -> Result<String, Failure> {
+    // An ID must work for a caller who may not list namespaces.
+    let Some(namespaces) = namespaces else {
         warn(format!("cannot list the namespaces, so {argument:?} is taken as an ID"));
         return Ok(argument.to_owned());
     };
-    match select(&namespaces.data, argument)? {
+    match select(&namespaces, argument)? {
         Some(found) => Ok(found.id.clone()),
         None => {
-            warn(describe_missing(&namespaces.data, argument));
+            warn(describe_missing(&namespaces, argument));
             Ok(argument.to_owned())
         }
     }
 }
 
 /// Returns [`describe_missing`] if the node lists no namespace `id`.
-/// The command's own request reports errors.
-pub async fn missing(server: &NodeClient, id: &str) -> Option<String> {
-    let id = Some(canonical_namespace(id)).filter(|id| *id != PUBLIC)?;
-    let all = server.call(&ListNamespaces {}).await.ok()?.data;
-    all.iter().all(|one| one.id != id).then(|| describe_missing(&all, id))
+///
+/// # Errors
+/// See [`list`].
+pub async fn missing(server: &NodeClient, id: &str) -> Result<Option<String>, Failure> {
+    let id = canonical_namespace(id);
+    if id == PUBLIC {
+        return Ok(None);
+    }
+    let others = list(server, id).await?.filter(|all| all.iter().all(|one| one.id != id));
+    Ok(others.map(|all| describe_missing(&all, id)))
 }
 
 /// Says that `id` is not among `namespaces`, and names the one that was probably meant.

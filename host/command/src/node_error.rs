@@ -60,6 +60,22 @@ impl NodeError {
             )
     }
 
+    /// Returns whether the request has brought no answer, so that a later one may: the node was unreachable,
+    /// too slow, too busy or not serving.
+    pub fn is_unanswered(&self) -> bool {
+        match self {
+            Self::Transport(_) => true,
+            Self::Rejected { status, .. } => matches!(
+                *status,
+                StatusCode::TOO_MANY_REQUESTS
+                    | StatusCode::BAD_GATEWAY
+                    | StatusCode::SERVICE_UNAVAILABLE
+                    | StatusCode::GATEWAY_TIMEOUT
+            ),
+            _ => false,
+        }
+    }
+
     /// Returns whether the node has given up the request after its `http.request-timeout`.
     pub fn is_node_timeout(&self) -> bool {
         matches!(self, Self::Rejected { status: StatusCode::SERVICE_UNAVAILABLE, message, .. }

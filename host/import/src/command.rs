@@ -38,11 +38,11 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         ))
     })?;
     let guard = (!sources.is_empty()).then_some(LoopGuard { sources, target_id });
-    let ensure_distinct = async || {
-        let Some(guard) = &guard else { return Ok(()) };
-        if guard.has_target().await { Err(Failure::usage(SAME_CLUSTER)) } else { Ok(()) }
-    };
-    ensure_distinct().await?;
+    if let Some(guard) = &guard
+        && guard.has_target().await
+    {
+        return Err(Failure::usage(SAME_CLUSTER));
+    }
     let source = match guard {
         Some(_) => match Box::pin(link::connect(arguments)).await.map_err(unwritten)? {
             Some(server) => Source::Server(server),
@@ -52,6 +52,15 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
             }
         },
         None => Source::Dump(arguments.open_dump().map_err(unwritten)?),
+    };
+    // The server that was read must be known to be another one.
+    let accept_reading = async || {
+        let (Source::Server(server), Some(guard)) = (&source, &guard) else { return Ok(()) };
+        match guard.is_target(server.current_url()).await {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(Failure::usage(SAME_CLUSTER)),
+            Err(error) => Err(unwritten(error.into())),
+        }
     };
     let mode = match arguments.on_conflict {
         ConflictPolicy::Overwrite => Mode::Overwrite,
@@ -67,7 +76,7 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         _ => None,
     };
     if !will_apply && let Some(verification) = verify().await {
-        ensure_distinct().await?;
+        accept_reading().await?;
         return verify::print(arguments, &verification).and_then(|()| verify::outcome(&verification));
     }
     let link = LinkStart::new(arguments).await?;
@@ -100,7 +109,7 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
             .await
             .map_err(unwritten)?;
     }
-    ensure_distinct().await?;
+    accept_reading().await?;
     if arguments.output.is_table() {
         print_line(&format!("source: {}\n\n{}\n", escape::line(&arguments.source), plan.report.to_text()));
     }

@@ -97,7 +97,8 @@ pub enum Command {
         /// End at once, without these checks
         #[arg(long)]
         force: bool,
-        /// End although clients are connected to Nacos. They lose Muster's providers within 2 minutes
+        /// End although clients are, or may be, connected to Nacos. They lose Muster's providers within
+        /// 2 minutes
         #[arg(long)]
         allow_connections: bool,
         /// Give up if the switch or the last comparison takes longer
@@ -416,12 +417,20 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connection
         Some(0) => None,
         Some(seeds) => Some(format!("providers in Nacos: {seeds}; `muster import URL --clients` lists them")),
     };
-    let connections = connections(migration).filter(|count| *count > 0 && !allow_connections).map(|count| {
-        format!(
+    let connections = match connections(migration) {
+        _ if allow_connections => None,
+        Some(0) => None,
+        Some(count) => Some(format!(
             "gRPC connections to Nacos: {count}; `muster import URL --clients` lists them, and \
              --allow-connections accepts them"
-        )
-    });
+        )),
+        // The link counts them only once no provider is left.
+        None => seeds.is_none().then(|| {
+            "the link cannot count the gRPC connections to Nacos; `muster import URL --clients` shows why, \
+             and --allow-connections ends without the count"
+                .to_owned()
+        }),
+    };
     let conflicts = (summary.conflicts > 0)
         .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
     let mut differences = migration.findings.iter().flat_map(|findings| &findings.differences);
@@ -472,12 +481,6 @@ async fn end(
     change(server, MigrationChange::End {}).await?;
     print_line("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
     warn("disable the link's service now, because its next start would begin a new migration");
-    if !force && !allow_connections && connections(&migration).is_none() {
-        warn(
-            "it is not known whether clients are still connected to Nacos. They lose Muster's providers \
-             within 2 minutes, unless the link runs again. `muster import URL --clients` lists them",
-        );
-    }
     differences(&migration).iter().for_each(|line| print_line(&escape::line(line)));
     Ok(())
 }

@@ -1,8 +1,10 @@
 //! Sends entries to the node in batches.
 
 use super::entry::{Entry, Item};
+use crate::source::Error;
 use futures_util::future::join_all;
 use http::StatusCode;
+use muster_api::Route;
 use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
 use muster_api::naming::GetSwitches;
 use muster_command::Failure;
@@ -150,15 +152,29 @@ pub(super) struct LoopGuard {
 
 impl LoopGuard {
     /// Returns whether the URL at `position` does.
-    /// Nacos does not have the route, so a failure means another server.
-    pub(super) async fn is_target(&self, position: usize) -> bool {
-        let Some(source) = self.sources.get(position) else { return false };
+    /// Nacos does not have the route, so any other answer means another server.
+    ///
+    /// # Errors
+    /// Fails if there is no answer. What was just read from there may then be the target's own data.
+    pub(super) async fn is_target(&self, position: usize) -> Result<bool, Error> {
+        let Some(source) = self.sources.get(position) else { return Ok(false) };
         // A pooled connection would still lead to the server that had the name before.
-        let id = tokio::time::timeout(GUARD_TIMEOUT, cluster_id(&source.with_url(source.url.clone()))).await;
-        matches!(id, Ok(Ok(id)) if id == self.target_id)
+        let source = source.with_url(source.url.clone());
+        match source.send(&GetClusterId {}, |request| request.with_timeout(GUARD_TIMEOUT)).await {
+            Ok(identity) => Ok(identity.data.id.as_ref() == Some(&self.target_id)),
+            Err(failure) if failure.error.is_unanswered() => Err(Error::Request {
+                request: format!("GET {}", GetClusterId::PATH),
+                reason: format!(
+                    "{}. It must respond, to show that it is not the cluster that --server names",
+                    failure.error
+                ),
+            }),
+            Err(_) => Ok(false),
+        }
     }
 
+    /// Returns whether any URL is known to lead to the target. Some may be down, and are not read.
     pub(super) async fn has_target(&self) -> bool {
-        join_all((0..self.sources.len()).map(|position| self.is_target(position))).await.contains(&true)
+        join_all((0..self.sources.len()).map(|position| self.is_target(position))).await.contains(&Ok(true))
     }
 }

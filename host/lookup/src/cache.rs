@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The name of the file in the data directory.
+pub const MEMBER_LIST_FILE: &str = "members.json";
+
 /// The stored form of a member.
 #[derive(Serialize, Deserialize)]
 struct CachedMember {
@@ -18,10 +21,11 @@ struct CachedMember {
 
 /// The file with the last good list.
 #[derive(Clone, Debug)]
-pub(crate) struct MemberListCache(PathBuf);
+pub struct MemberListCache(PathBuf);
 
 impl MemberListCache {
-    pub(crate) fn new(path: PathBuf) -> Self {
+    /// Uses the file at `path`, which need not exist.
+    pub fn new(path: PathBuf) -> Self {
         Self(path)
     }
 
@@ -30,7 +34,10 @@ impl MemberListCache {
     }
 
     /// Reads the list. Returns `None` if the file does not exist.
-    pub(crate) fn read(&self) -> io::Result<Option<Vec<FoundMember>>> {
+    ///
+    /// # Errors
+    /// Fails if it is unreadable or malformed.
+    pub fn read(&self) -> io::Result<Option<Vec<FoundMember>>> {
         let text = match std::fs::read(&self.0) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

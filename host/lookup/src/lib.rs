@@ -16,6 +16,7 @@ mod switch;
 
 pub use active::ActiveLookup;
 pub use admin::LookupAdmin;
+pub use cache::{MEMBER_LIST_FILE, MemberListCache};
 pub use factory::{LookupNode, NewSource, PluginSourceFactory, SourceFactory, load_file};
 use muster_cluster::MemberList;
 pub use plugin::{LookupError, LookupGrants, PluginSource};
@@ -23,7 +24,6 @@ pub use preview::LookupPreviewer;
 pub use progress::LookupProgress;
 pub use switch::{LookupHandle, SwitchError};
 
-use cache::MemberListCache;
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_core::plugin::{FoundMember, LookupResponse};

@@ -66,6 +66,8 @@ fn rollback_restores_content_and_metadata() {
 
     config_ok(&node, &["rollback", "app.yaml", &latest_history_id(&node)]);
     assert_eq!(config_detail(&node), before);
+    let audit = node.get("/nacos/v3/admin/muster/audit?name=app.yaml").data();
+    assert_eq!([&audit[0]["note"], &audit[1]["note"]], ["rollback", ""], "{audit}");
     config_ok(&node, &["delete", "app.yaml"]);
     assert!(!config(&node, &["get", "app.yaml"]).0);
     config_ok(&node, &["rollback", "app.yaml", &latest_history_id(&node)]);

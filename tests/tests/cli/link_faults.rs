@@ -262,7 +262,7 @@ fn instance_is_not_ready_while_the_link_cannot_copy_it() {
 }
 
 #[test]
-fn the_end_waits_for_the_connections_of_every_server_and_warns_if_they_are_unknown() {
+fn the_end_waits_for_the_connections_of_every_server_and_refuses_if_they_are_unknown() {
     const CONNECTIONS: &str = "/v3/admin/core/loader/current";
     let nacos = start_node();
     let node = start_node();
@@ -277,7 +277,8 @@ fn the_end_waits_for_the_connections_of_every_server_and_warns_if_they_are_unkno
 
     servers[1].respond(CONNECTIONS, 500, "broken");
     let mut second = link(&node, &servers, "caught up");
-    prints(&node, 0, "migration end", "it is not known whether clients are still connected");
+    prints(&node, 1, "migration end", "the link cannot count the gRPC connections to Nacos");
+    exits(&node, 0, "migration end --allow-connections");
     second.wait(DEADLINE);
 
     let _third = link(&node, &servers, "caught up");

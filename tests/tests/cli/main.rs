@@ -13,6 +13,7 @@ mod distribution;
 mod drain;
 mod escaping;
 mod first_mistakes;
+mod guards;
 mod host_limits;
 mod import;
 mod import_instances;

@@ -2,8 +2,8 @@
 
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
-use muster_api::namespaces::{ListNamespaces, Namespace};
-use muster_command::namespaces::describe_missing;
+use muster_api::namespaces::Namespace;
+use muster_command::namespaces::{self, describe_missing};
 use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 
@@ -18,10 +18,13 @@ fn split(resource: &str) -> Option<[&str; 3]> {
     (!parts[1].contains(['*', '/']) && canonical_namespace(parts[1]) != PUBLIC).then_some(parts)
 }
 
-/// Returns the namespaces unless one has the ID `id`, or the caller cannot list them.
-async fn namespaces_without(server: &NodeClient, id: &str) -> Option<Vec<Namespace>> {
-    let all = server.call(&ListNamespaces {}).await.ok()?.data;
-    all.iter().all(|one| one.id != id).then_some(all)
+/// Returns the namespaces unless one has the ID `id`, or the caller may not list them.
+async fn namespaces_without(server: &NodeClient, id: &str) -> Result<Option<Vec<Namespace>>, Failure> {
+    let all = namespaces::list(server, id).await?;
+    if all.is_none() {
+        warn(format!("you may not list the namespaces, so {id:?} is taken as an ID"));
+    }
+    Ok(all.filter(|all| all.iter().all(|one| one.id != id)))
 }
 
 fn replace_name([before, name, after]: [&str; 3], all: &[Namespace]) -> Vec<String> {
@@ -29,15 +32,15 @@ fn replace_name([before, name, after]: [&str; 3], all: &[Namespace]) -> Vec<Stri
 }
 
 /// Returns what `resource` may mean, if it has the name of a namespace in place of an ID.
-pub(super) async fn with_ids(server: &NodeClient, resource: &str) -> Vec<String> {
-    let Some(parts) = split(resource) else { return Vec::new() };
-    replace_name(parts, &namespaces_without(server, parts[1]).await.unwrap_or_default())
+pub(super) async fn with_ids(server: &NodeClient, resource: &str) -> Result<Vec<String>, Failure> {
+    let Some(parts) = split(resource) else { return Ok(Vec::new()) };
+    Ok(replace_name(parts, &namespaces_without(server, parts[1]).await?.unwrap_or_default()))
 }
 
 /// Refuses a resource with a namespace's name. An unknown namespace may be created later, so it only warns.
 pub(super) async fn check_namespace(server: &NodeClient, resource: &str) -> Result<(), Failure> {
     let Some(parts @ [_, namespace, _]) = split(resource) else { return Ok(()) };
-    let Some(all) = namespaces_without(server, namespace).await else { return Ok(()) };
+    let Some(all) = namespaces_without(server, namespace).await? else { return Ok(()) };
     let meant = replace_name(parts, &all);
     if meant.is_empty() {
         warn(describe_missing(&all, namespace));

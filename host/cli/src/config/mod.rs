@@ -163,8 +163,17 @@ impl Command {
 
 pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
     runtime()?.block_on(async {
+        let is_undo = matches!(
+            command,
+            Command::Rollback { .. } | Command::Proposal(proposal::ProposalCommand::Revert(_))
+        );
         if let Some(scope) = command.scope_mut() {
-            scope.namespace = scope.namespace_id().await?;
+            scope.server.is_rollback = is_undo;
+            scope.namespace = if is_undo {
+                muster_command::namespaces::resolve_or_assume_id(&scope.server, &scope.namespace).await?
+            } else {
+                scope.namespace_id().await?
+            };
         }
         match command {
             Command::Get { config, output } => content::get(&config, output).await,

@@ -6,7 +6,7 @@ use super::{ConfigKeyArgs, history, list};
 use crate::{Failure, eprint_line, print_line, warn};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
-    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, PublishConfig,
+    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTerms, PublishConfig,
 };
 use muster_base::escape;
 use std::io::{self, IsTerminal};
@@ -99,6 +99,8 @@ fn confirm() -> Result<(), Failure> {
 
 /// Deletes the configuration that change `number` created, unless it has changed since.
 async fn undo_creation(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -> Result<(), Failure> {
+    // This read brings a member that lags up to date, so that its history is complete.
+    let state = write::read_state(&config.scope.server, config.params()).await?;
     let numbers = list::formal_changes(config).await?.into_iter().map(|(number, _)| number);
     // A record holds the content that its change replaced, so the next one holds the first version.
     if let Some(next) = numbers.filter(|other| *other > number).min() {
@@ -112,7 +114,8 @@ async fn undo_creation(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -
     if let Some(note) = &how.propose {
         return propose_deletion(config, note.clone()).await;
     }
-    write::remove(&config.scope.server, config.params(), how.terms()).await?;
+    let expected_md5 = write::formal(&state).map(|version| version.md5.clone());
+    write::remove(&config.scope.server, config.params(), ConfigTerms { expected_md5, ..how.terms() }).await?;
     print_line(&deleted(config).await);
     Ok(())
 }

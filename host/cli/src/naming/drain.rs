@@ -220,11 +220,11 @@ impl DrainArgs {
 pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
     let DrainArgs { address: (ip, port), server, .. } = arguments;
     let namespace_id = match &arguments.namespace {
-        Some(argument) => Some(
-            ServiceKey::new(&namespaces::resolve(server, argument).await?, "", "").namespace().to_owned(),
-        ),
+        Some(argument) if arguments.undo => Some(namespaces::resolve_or_assume_id(server, argument).await?),
+        Some(argument) => Some(namespaces::resolve(server, argument).await?),
         None => None,
     };
+    let namespace_id = namespace_id.map(|id| ServiceKey::new(&id, "", "").namespace().to_owned());
     let request =
         GetAddress { ip: ip.clone(), port: *port, namespace_id, consistency: Some(ReadConsistency::Strong) };
     let before = server.call(&request).await?.data;

@@ -58,7 +58,7 @@ pub(crate) enum Command {
     /// At the timeout, prints the last verdict and exits with 1.
     /// Example: muster instance wait orders 10.0.0.7:8080 -n prod --timeout 2m
     Wait(WaitArgs),
-    /// Remove an instance
+    /// Remove an instance and its overrides
     Deregister(InstanceArgs),
     /// Show an instance to consumers again
     ///
@@ -290,7 +290,9 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
         return Err(Failure::failed(InvalidInstance::Weight));
     }
     let client = target.service.client().await?;
-    let before = client.state().await?.unwrap_or_default();
+    // A member that lags would take a persistent instance for a new one, and revive it.
+    let before = if *ephemeral { client.state().await? } else { client.current_state().await? };
+    let before = before.unwrap_or_default();
     let known =
         before.instances.iter().find(|one| (&one.ip, one.port) == (&target.address.0, target.address.1));
     let cluster = target.cluster.as_deref().or(known.map(|known| known.cluster_name.as_str()));
@@ -391,7 +393,7 @@ async fn ensure_all_see(
 }
 
 async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.service.client_or_assume_id().await?;
     let state = client.current_state_with_overrides().await?;
     if remove_leftover(arguments, &client, state.as_ref(), &[OverrideField::Enabled]).await? {
         return Ok(());
@@ -443,7 +445,7 @@ async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failur
 }
 
 async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.service.client_or_assume_id().await?;
     let state = client.current_state_with_overrides().await?;
     let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
     if remove_leftover(arguments, &client, state.as_ref(), fields).await? {

@@ -171,7 +171,7 @@ async fn keep_service(client: &ServiceClient<'_>) -> Result<(), Failure> {
 
 pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     let CheckArgs { service, cluster, preview, output, .. } = arguments;
-    let client = service.client().await?;
+    let client = if arguments.undo { service.client_or_assume_id().await? } else { service.client().await? };
     let state = client.existing(client.current_state_with_origins().await?)?;
     let (_, copied) = dry_run::without_copies(&state, cluster);
     let mut all_pass = true;

@@ -18,9 +18,14 @@ pub(super) fn in_service(service: &ServiceKey) -> ListSiteCopies {
     }
 }
 
-/// Returns the copies. An older node has none, and the command's own request reports other errors.
+/// Returns the copies, or warns that they are not known. The command's own request reports a refusal.
 pub(super) async fn fetch(server: &NodeClient, request: &ListSiteCopies) -> Vec<SiteCopy> {
-    server.call(request).await.map(|response| response.data).unwrap_or_default()
+    server.call(request).await.map(|response| response.data).unwrap_or_else(|failure| {
+        if failure.error.is_unanswered() {
+            warn(format!("cannot list the copies from other sites: {failure}"));
+        }
+        Vec::new()
+    })
 }
 
 /// Returns the refusal of a command, if `request` finds a copy at the address that it names.

@@ -201,7 +201,7 @@ async fn until_ready<'a>(
         }
         // A node that was down at the start could not resolve the name of the namespace.
         if progress == Progress::Unregistered && matches!(last, Some(Progress::Unknown(_))) {
-            *client = target.service.client().await?;
+            *client = target.service.client_or_assume_id().await?;
         }
         if last.as_ref() != Some(&progress) {
             eprint_line(&format!("Waiting for {}: {}.", target.label(), progress.describe()));
@@ -213,7 +213,7 @@ async fn until_ready<'a>(
 
 pub(super) async fn run(arguments: &WaitArgs) -> Result<(), Failure> {
     let target = &arguments.instance;
-    let mut client = target.service.client().await?;
+    let mut client = target.service.client_or_assume_id().await?;
     let mut last = None;
     let waited = timeout(arguments.timeout, until_ready(arguments, &mut client, &mut last)).await;
     let label = format!("{} in {}", target.label(), client.label());

@@ -105,7 +105,12 @@ impl PluginNameArgs {
         let kind = self.kind.as_deref();
         runtime()?.block_on(async {
             // A status that cannot be read must not prevent a rollback.
-            let before = read_members(&self.server, &self.name, kind).await.unwrap_or_default();
+            let before = read_members(&self.server, &self.name, kind).await.unwrap_or_else(|_| {
+                warn(
+                    "cannot read the versions, so it is not known whether the previous one was in quarantine",
+                );
+                Vec::new()
+            });
             if before.iter().flat_map(availability::plugins).any(returns_to_quarantined) {
                 warn(format!(
                     "the previous version of {} was in quarantine when it was replaced, and a rollback runs \

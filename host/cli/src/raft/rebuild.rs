@@ -4,7 +4,11 @@ use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
 use super::DataDirArgs;
 use muster_api::members::{GetStatus, StatusReport, StatusResponse};
+use muster_cluster::raft_address;
+use muster_core::plugin::FoundMember;
+use muster_lookup::{MEMBER_LIST_FILE, MemberListCache};
 use muster_raft::offline;
+use muster_settings::declaration::parse_address;
 use std::fmt::Display;
 
 /// The smallest group that has a quorum without one of its members.
@@ -30,6 +34,10 @@ pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
     let StatusResponse::Node(status) = received.data else {
         return Err(refusal("the node at --server did not report its own status"));
     };
+    if group.is_none() {
+        let listed = MemberListCache::new(locked.file.with_file_name(MEMBER_LIST_FILE)).read();
+        check_listed(&status, &listed.ok().flatten().unwrap_or_default())?;
+    }
     check_quorum(&status, group.as_deref())?;
     let moved_to = offline::set_aside(&locked.file)
         .map_err(|error| Failure::failed(format!("cannot move {} aside: {error}", locked.file.display())))?;
@@ -40,6 +48,23 @@ pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
         moved_to.display()
     ));
     Ok(exit::OK)
+}
+
+/// Checks that the Raft group in `status` has one of the members that the damaged one has `listed` last.
+/// One suffices, because a lookup may name the others by other addresses than their own.
+fn check_listed(status: &StatusReport, listed: &[FoundMember]) -> Result<(), Failure> {
+    // A list without ports is for members that all have the same one.
+    let common_port = status.address.as_deref().and_then(parse_address).map(|(_, port)| port);
+    let mut addresses =
+        listed.iter().filter_map(|one| Some(raft_address(&one.address, one.port.or(common_port)?)));
+    if addresses.any(|address| status.raft.members.iter().any(|member| member.address == address)) {
+        return Ok(());
+    }
+    Err(refusal(format!(
+        "cannot tell whether the node at --server is in this member's cluster: the data file names no Raft \
+         group, and {MEMBER_LIST_FILE} lists none of that cluster's members. Check --server. If it is right, \
+         and `muster status` shows a quorum there, start this node with an empty data directory"
+    )))
 }
 
 /// Checks that the member with this `status` belongs to a quorum of `group`.
@@ -73,6 +98,20 @@ fn refusal(reason: impl Display) -> Failure {
 mod tests {
     use super::*;
     use serde_json::{Value, json};
+
+    #[test]
+    fn without_a_readable_group_the_clusters_must_share_a_member() {
+        let member = json!({"id": 1, "address": "127.0.0.2:7848", "voter": true});
+        let status = json!({"address": "127.0.0.1:8848", "raft": {"members": [member]}});
+        let status = serde_json::from_value(status).unwrap();
+        let passes = |address: &str, port| {
+            check_listed(&status, &[FoundMember { address: address.into(), port, metadata: Vec::new() }])
+                .is_ok()
+        };
+        assert!(passes("127.0.0.2", Some(8848)) && passes("127.0.0.2", None));
+        assert!(!passes("127.0.0.2", Some(8858)) && !passes("127.0.0.3", None));
+        assert!(check_listed(&status, &[]).is_err());
+    }
 
     #[test]
     fn rebuild_requires_a_quorum_of_the_same_group() {

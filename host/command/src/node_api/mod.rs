@@ -18,7 +18,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Bytes;
 use muster_api::Route;
 use muster_api::access::{CredentialFiles, GetCredentialFiles};
-use muster_api::headers::STALE_HEADER;
+use muster_api::headers::{ROLLBACK_HEADER, STALE_HEADER};
 use muster_api::members::GetServerState;
 use muster_client::{Body, Client, Tls};
 use muster_settings::GRPC_OFFSET;
@@ -54,6 +54,9 @@ pub struct NodeClient {
     /// Whether to send no credentials.
     #[arg(skip)]
     is_anonymous: bool,
+    /// Whether its writes undo a change of configurations, which the audit log then says.
+    #[arg(skip)]
+    pub is_rollback: bool,
     /// PEM file with the CA certificate, if the node's certificate is not from a public CA
     #[arg(long = "ca", value_name = "FILE", env = "MUSTER_CA")]
     ca: Option<PathBuf>,
@@ -148,7 +151,7 @@ impl NodeClient {
     pub async fn find<R: Route>(&self, request: &R) -> Result<Option<Received<R::Response>>, RequestFailure> {
         match self.call(request).await {
             Err(failure) if failure.error.is_not_found() => {
-                if self.has_routes().await {
+                if self.has_routes().await? {
                     Ok(None)
                 } else {
                     Err(failure)
@@ -184,10 +187,12 @@ impl NodeClient {
     }
 
     /// Returns whether the context path is right. An unknown route has the same code as a missing resource.
-    async fn has_routes(&self) -> bool {
+    async fn has_routes(&self) -> Result<bool, RequestFailure> {
         let liveness = AdminRequest::new(Method::GET, "/v3/console/health/liveness");
-        let response = self.fetch(&liveness).await;
-        !response.and_then(|response| read_envelope(&response)).is_err_and(|error| error.is_not_found())
+        match self.fetch(&liveness).await.and_then(|response| read_envelope(&response)) {
+            Err(error) if error.is_unanswered() => Err(self.failure(&liveness, error)),
+            result => Ok(!result.is_err_and(|error| error.is_not_found())),
+        }
     }
 
     /// Posts a form to one of Nacos's v1 routes that holds the request until something changes.
@@ -258,7 +263,11 @@ impl NodeClient {
             return self.send_as(request, &CliIdentity::Anonymous).await;
         }
         announce_server(&self.url);
-        self.is_supported.get_or_try_init(|| self.check_release(request.timeout)).await?;
+        match self.is_supported.get_or_try_init(|| self.check_release(request.timeout)).await {
+            // A read may be what diagnoses a node that does not serve. The next request asks again.
+            Err(NodeError::Rejected { .. }) if !request.is_write => {}
+            result => _ = result?,
+        }
         let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
         let has_credentials = identity.has_credentials() || request.has_authorization();
         let response = self.send_as(request, &identity).await?;
@@ -278,11 +287,14 @@ impl NodeClient {
     }
 
     /// Refuses a node that is older than the previous release, because it would ignore newer options.
-    /// A response without a release, such as a proxy's, leaves the diagnosis to the request itself.
+    /// An answer without a release, such as a login page, leaves the diagnosis to the request itself.
     async fn check_release(&self, timeout: Duration) -> Result<(), NodeError> {
         let request = AdminRequest::encode(&GetServerState {})?.with_timeout(timeout.min(REQUEST_TIMEOUT));
         let response = read_body(self.send_as(&request, &CliIdentity::Anonymous).await?).await?;
-        let state = read_envelope(&response).unwrap_or_default();
+        let state = match read_envelope(&response) {
+            Err(error) if error.is_unanswered() => return Err(error),
+            state => state.unwrap_or_default(),
+        };
         state["version"].as_str().map_or(Ok(()), release::ensure_supported)
     }
 
@@ -312,6 +324,9 @@ impl NodeClient {
         let mut builder = Request::builder().method(method).uri(url);
         for (name, value) in headers {
             builder = builder.header(*name, value);
+        }
+        if self.is_rollback {
+            builder = builder.header(ROLLBACK_HEADER, "true");
         }
         // Proxies reject a request that has this header twice.
         if !request.has_authorization()

@@ -186,12 +186,13 @@ impl Follower<'_> {
         None
     }
 
-    /// Accepts the outcome of reading the source, unless it was the target that responded.
+    /// Accepts the outcome of reading the source, unless it may have been the target that responded.
     async fn accept<T>(&self, read: Result<T, Error>) -> Result<T, Stop> {
-        if self.guard.is_target(self.source.current_url()).await {
+        let is_target = self.guard.is_target(self.source.current_url()).await;
+        if is_target == Ok(true) {
             return Err(Stop::Repointed);
         }
-        read.map_err(Stop::Source)
+        read.and_then(|read| is_target.map(|_| read)).map_err(Stop::Source)
     }
 }
 

@@ -408,7 +408,7 @@ pub(super) async fn start_lookup(
         secrets.clone(),
     );
     let schedule = LookupSchedule::from(&settings.lookup);
-    let cache_path = data_dir.file("members.json");
+    let cache_path = data_dir.file(muster_lookup::MEMBER_LIST_FILE);
     let plugin_failures = context.plugin_failures.clone();
     let clock = context.clock.clone();
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };

@@ -65,12 +65,15 @@ impl Accounts {
                 warn(format!("role {name} still gives {grant} to {holders}"));
             }
         }
-        if lost.iter().any(|permission| permission.global_kind().is_none())
-            && server.call(&GetSession {}).await.is_ok_and(|session| !session.data.auth_enabled)
-        {
-            warn(
+        if lost.iter().all(|permission| permission.global_kind().is_some()) {
+            return;
+        }
+        match server.call(&GetSession {}).await {
+            Ok(session) if session.data.auth_enabled => {}
+            Ok(_) => warn(
                 "access.clients is \"open\", so anyone can still read and write services and configurations",
-            );
+            ),
+            Err(failure) => warn(format!("cannot tell whether clients must log in: {failure}")),
         }
     }
 }
@@ -268,7 +271,7 @@ pub(super) async fn revoke(server: &NodeClient, grant: RolePermission) -> Result
     let was_granted = before.role(role).permissions.contains(&named);
     let mut meant = BTreeSet::from([named.clone()]);
     if !was_granted {
-        let with_ids = resources::with_ids(server, &named.resource).await;
+        let with_ids = resources::with_ids(server, &named.resource).await?;
         meant.extend(with_ids.into_iter().map(|resource| Permission { resource, action: named.action }));
     }
     let Role { users, permissions } = after.role(role);

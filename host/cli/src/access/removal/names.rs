@@ -55,11 +55,15 @@ pub(super) async fn groups_of(server: &NodeClient, account: &str) -> Option<Stri
     steps.into_iter().find(|step| step.name == "groups" && step.ok).map(|step| step.detail)
 }
 
-/// Returns whether there is a directory, and it cannot be searched now.
+/// Returns whether there may be a directory that cannot be searched now.
 pub(super) async fn is_directory_unavailable(server: &NodeClient) -> bool {
     let request = TestProvider { provider: Provider::Ldap.as_str().into(), username: None, password: None };
-    let Ok(test) = server.call(&request).await else { return false };
-    test.data.steps.iter().any(|step| !step.ok && ["connect", "bind"].contains(&step.name.as_str()))
+    match server.call(&request).await {
+        Ok(test) => {
+            test.data.steps.iter().any(|step| !step.ok && ["connect", "bind"].contains(&step.name.as_str()))
+        }
+        Err(failure) => failure.error.is_unanswered(),
+    }
 }
 
 #[cfg(test)]

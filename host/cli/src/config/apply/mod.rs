@@ -92,7 +92,7 @@ struct CheckedPlan {
 async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Result<CheckedPlan, Failure> {
     let ConfigApplyArgs { scope, prune, .. } = arguments;
     let id = &scope.namespace;
-    if namespaces::missing(&scope.server, id).await.is_some() {
+    if namespaces::missing(&scope.server, id).await?.is_some() {
         return Err(Failure::failed(format!(
             "apply needs an existing namespace: `muster namespace create {id}`"
         )));

@@ -77,7 +77,10 @@ async fn apply(
     let ApplyArgs { dry_run, prune, server, output, .. } = arguments;
     let bound = bindings.keys().map(|scope| scope.namespace.as_str()).filter(|id| !id.contains('*'));
     for id in services.iter().map(|declared| declared.key.namespace()).chain(bound).collect::<BTreeSet<_>>() {
-        namespaces::missing(server, id).await.into_iter().for_each(warn);
+        match namespaces::missing(server, id).await {
+            Ok(missing) => missing.into_iter().for_each(warn),
+            Err(_) => warn(format!("cannot list the namespaces, so it is not known whether {id} exists")),
+        }
     }
     let checks = services.iter().flat_map(|declared| declared.checks.values());
     let checks = checks.chain(bindings.values().map(|binding| &binding.check.settings));
