@@ -1,6 +1,6 @@
 import type { Page } from '@playwright/test';
 import { button } from './support/configs';
-import { confirm, expect, expectAccessible, row, test, unique } from './support/fixtures';
+import { confirm, expect, expectAccessible, row, screenshot, test, unique } from './support/fixtures';
 
 async function fill(page: Page, fields: Record<string, string>): Promise<void> {
   for (const [label, value] of Object.entries(fields))
@@ -64,6 +64,50 @@ test('a user gets a role with a permission, which the check explains, and loses 
   await page.goto(`#/access?tab=roles&name=${role}`);
   await act(page, 'Delete role');
   await expect(row(page, role)).toBeHidden();
+
+  await page.goto(`#/activity?${new URLSearchParams({ q: user })}`);
+  await expect(row(page, user)).toContainText([
+    'Deleted',
+    `Assigned a role${user} · ${role}`,
+    `Removed a role${user} · ${role}`,
+    'Set the password',
+    'Created',
+  ]);
+  await screenshot(page, 'activity-access');
+  await page.goto(`#/activity?q=${role}`);
+  await expect(row(page, 'public:*:*')).toContainText(['Revoked a permission', 'Granted a permission']);
+});
+
+test('the first and the last role of a group are named in the activity', async ({ page, api }) => {
+  const assignment = { role: unique('shift'), username: `ldap-group:${unique('ops')}` };
+  await api('POST', '/v3/auth/role', assignment);
+  await api('POST', '/v3/auth/permission', { role: assignment.role, resource: 'dev:*:*', action: 'r' });
+  await api('DELETE', '/v3/auth/role', assignment);
+  await api('POST', '/v3/auth/role', assignment);
+  await api('DELETE', '/v3/auth/role', { role: assignment.role });
+  await page.goto(`#/activity?q=${assignment.role}`);
+  await expect(row(page, assignment.role)).toContainText(['Deleted', 'Assigned a role', 'Removed a role', 'Assigned']);
+});
+
+test.describe(() => {
+  test.use({ expectedErrors: /status of 400/ });
+
+  test('a refused name is explained in the words of the console', async ({ page }) => {
+    const dialog = page.getByRole('dialog');
+    const password = unique('password');
+    for (const [view, opens, fields, message] of [
+      ['access', 'Create user', { Name: 'sam', Password: password, 'Repeat the password': password }, 'The user sam'],
+      ['namespaces', 'Create namespace', { Name: 'a', ID: 'a b' }, 'A namespace ID may have'],
+      ['configs?ns=public', 'New configuration', { 'Data ID': '订单.yaml' }, 'Data ID may contain only ASCII'],
+    ] as const) {
+      await page.goto(`#/${view}`);
+      await button(page, opens).click();
+      await fill(page, fields);
+      await dialog.locator('[type=submit]').click();
+      await expect(dialog.getByRole('alert')).toContainText(message);
+      await page.keyboard.press('Escape');
+    }
+  });
 });
 
 test('a role without users is listed with its permissions until it is deleted', async ({ page }) => {

@@ -39,6 +39,7 @@ test('a draft of a beta keeps its audience when its text passes through the publ
   await typeContent(page, content({ pool: 105 }));
   await button(page, 'Review and publish').click();
   await publish(page, TO_BETA);
+  await expect(page.getByText(`Beta of ${config.name} released in ${config.namespace}, only for`)).toBeVisible();
   expect(await versions(config)).toEqual([content(), content({ pool: 105 })]);
   await expect(page.getByText(`For everyone in ${config.namespace}`)).toBeVisible();
 });

@@ -1,5 +1,5 @@
-import { api, beforeNextWrite, button, Config, editor, publish, typeContent } from './support/configs';
-import { confirm, expect, expectAccessible, MARKUP, row, test, unique } from './support/fixtures';
+import { api, beforeNextWrite, button, Config, editor, publish, review, typeContent } from './support/configs';
+import { confirm, expect, expectAccessible, MARKUP, row, screenshot, test, unique } from './support/fixtures';
 
 const ORIGINAL = 'server:\n  port: 8080\n\npayment:\n  timeout: 2s\n\nlegacy: true\n';
 
@@ -52,6 +52,53 @@ test.describe(() => {
     await expect(page.getByText('1 key changed, 0 added, 0 removed')).toBeVisible();
     await publish(page);
     expect(await config.content()).toBe(theirs.replace('2s', '5s'));
+  });
+});
+
+test.describe(() => {
+  test.use({ expectedErrors: /404.*promotion|ERR_CONNECTION_RESET/ });
+
+  test('a publish whose response is lost is recognized, also that of a beta', async ({ page }) => {
+    const config = await new Config(page).publish(ORIGINAL);
+    await config.publish('beta: 1\n', { betaIps: '127.0.6.21' });
+    await page.route(/config\/change$/, async (route) => {
+      await route.fetch();
+      await route.abort('connectionreset');
+    });
+    await config.open();
+    for (const version of ['', 'beta']) {
+      if (version) await button(page, 'Edit the beta').click();
+      await expect(editor(page)).toContainText(version || 'legacy');
+      await typeContent(page, `lost: in${version}\n`);
+      await button(page, 'Review and publish').click();
+      await button(review(page), /^Publish /).click();
+      await expect(page.getByText('You published this draft')).toBeVisible();
+      await expect(page.getByRole('alert')).toHaveCount(0);
+      await screenshot(page, 'response-lost');
+      await button(page, 'Close the draft').click();
+      expect(await config.content(version)).toBe(`lost: in${version}\n`);
+    }
+  });
+});
+
+test.describe(() => {
+  // The page goes on polling until it is reloaded.
+  test.use({ expectedErrors: /status of 403/ });
+
+  test('signing out with a draft asks while the login still holds', async ({ page }) => {
+    const config = await new Config(page).publish(ORIGINAL);
+    await config.open();
+    await typeContent(page, 'unsaved: true\n');
+    await page.goto('#/members');
+    await page.reload();
+    const prompts: string[] = [];
+    page.on('dialog', (dialog) => prompts.push(dialog.type()));
+    await page.getByRole('button', { name: 'nacos' }).click();
+    await expect(page.getByRole('dialog')).toContainText(`discards your drafts of ${config.name}`);
+    await screenshot(page, 'sign-out-with-draft');
+    await confirm(page, 'Discard drafts and sign out');
+    await expect(page.getByRole('button', { name: 'nacos' })).toBeHidden();
+    expect([prompts, await page.evaluate('sessionStorage.getItem("muster.drafts")')]).toEqual([[], null]);
   });
 });
 
@@ -116,6 +163,8 @@ test('details are edited, and a deleted configuration is restored with them', as
   await publish(page);
   expect(await config.content()).toBe('version: 1\n');
   expect(await config.details()).toEqual(['carts', 'Carts', ['shop', 'eu']]);
+  await page.goto(`#/activity?ns=${config.namespace}`);
+  await expect(row(page, config.name)).toContainText(['Rolled back', 'Deleted', 'Published']);
 });
 
 test('undo and the focus survive the review, and pasted line endings are kept', async ({ page }) => {

@@ -94,6 +94,8 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await expect(row(page, 'sessions')).toContainText('Healthy');
   await page.getByRole('link', { name: /^Versions/ }).click();
   await expect(row(page, 'Withdrawn')).toBeVisible();
+  await page.getByRole('link', { name: 'Rollout' }).click();
+  await expect(page.getByText(/^1\.1\.0.* rolled back/)).toHaveText(['1.1.0 rolled back by an operator']);
 
   for (const [action, state] of [
     ['Quarantine', 'Quarantined'],

@@ -146,6 +146,59 @@ test('enabling leaves an override only if the client registered the instance as 
   for (const ip of ['127.9.1.1', '127.9.1.2']) await api('DELETE', '/v3/admin/ns/instance', { ...service, ip });
 });
 
+test('adding an existing instance asks first, and a removed one returns with the entered values', async ({
+  page,
+  api,
+}) => {
+  const service = { serviceName: unique('added'), port: 9, ephemeral: false };
+  const instance = { ...service, ip: '127.9.2.1' };
+  const dialog = page.getByRole('dialog');
+  const stored = async (): Promise<unknown> =>
+    (await api<{ instances: unknown[] }>('GET', '/v3/admin/muster/service-state', service)).instances[0];
+  async function add(weight: string): Promise<void> {
+    await page.getByRole('button', { name: 'Add instance' }).click();
+    await dialog.getByLabel('IP address or host name').fill(instance.ip);
+    await dialog.getByLabel('Port').fill('9');
+    await dialog.getByLabel('Weight').fill(weight);
+    await dialog.getByRole('button', { name: 'Add instance' }).click();
+  }
+  async function choose(action: string): Promise<void> {
+    await page.getByRole('button', { name: /^Actions for 127.9.2.1/ }).click();
+    await page.getByRole('button', { name: `${action}…` }).click();
+  }
+  await api('POST', '/v3/admin/ns/service', service);
+  const none = { clusterName: 'DEFAULT', checkPort: 9, useInstancePort4Check: true, healthChecker: '{"type":"NONE"}' };
+  await api('PUT', '/v3/admin/ns/cluster', { ...service, ...none });
+  await api('POST', '/v3/admin/ns/instance', { ...instance, metadata: 'zone=a' });
+  await api('POST', '/v3/admin/ns/instance', { ...service, ip: '127.9.2.2', weight: 0 });
+  await api('PUT', '/v3/admin/ns/instance/partial', { ...instance, weight: 5 });
+  await open(page, view(service.serviceName));
+  await choose('Disable');
+  await expect(dialog).toContainText('will have 0 healthy instances');
+  await confirm(page, 'Disable 1 instance');
+
+  await add('2');
+  await expect(dialog.getByRole('alert')).toContainText(/127.9.2.1:9 already exists.*weight of 5.*zone=a/);
+  expect(await stored()).toMatchObject({ weight: 5, metadata: { zone: 'a' } });
+  await expectAccessible(page);
+  await screenshot(page, 'instance-exists');
+  await confirm(page, 'Replace instance');
+  expect(await stored()).toMatchObject({ weight: 2, enabled: false });
+
+  await choose('Remove');
+  await confirm(page, 'Remove 1 instance');
+  await api('POST', '/v3/admin/ns/instance', instance);
+  expect(await stored()).toMatchObject({ weight: 1, enabled: true });
+
+  // Nacos's API leaves the overrides.
+  await api('PUT', '/v3/admin/ns/instance/partial', { ...instance, weight: 0, enabled: false });
+  await api('DELETE', '/v3/admin/ns/instance', instance);
+  await add('3');
+  await expect(dialog).toHaveCount(0);
+  expect(await stored()).toMatchObject({ weight: 3, enabled: true });
+  for (const ip of ['127.9.2.1', '127.9.2.2']) await api('DELETE', '/v3/admin/ns/instance', { ...service, ip });
+});
+
 test('an instance that expires is reported, although the rest is healthy', async ({ page, api }) => {
   const [namespaceId, serviceName] = [unique('lossy'), 'cart'];
   const silent = { namespaceId, serviceName, ip: '127.9.0.7', port: 9 };
@@ -170,12 +223,16 @@ test('an instance that expires is reported, although the rest is healthy', async
   await expect(page.getByRole('main')).toContainText('127.9.0.7:9 · Removed');
 });
 
-test('the activity names the steps of a proposal', async ({ page, api }) => {
-  const config = { namespaceId: 'public', groupName: 'G', dataId: unique('proposed') };
-  const { id } = await api<{ id: string }>('POST', '/v3/admin/muster/config/release', { ...config, content: 'a' });
-  await api('PUT', '/v3/admin/muster/config/release', { ...config, id, reason: 'urgent' });
-  await open(page, `activity?q=${config.dataId}`);
-  await expect(row(page, config.dataId)).toContainText(['Approved', 'Requested approval']);
+test('the activity names the steps of a proposal under each of its configurations', async ({ page, api }) => {
+  const names = [unique('first'), unique('second'), unique('third')] as const;
+  const edits = names.map((dataId) => ({ action: 'publish', groupName: 'G', dataId, content: 'a' }));
+  const request = { data: { edits, propose: true }, headers: { 'X-Muster-Console': '1' } };
+  const response = await page.request.post('v3/admin/muster/config/change', request);
+  await api('PUT', '/v3/admin/muster/config/release', { id: (await response.json()).data.proposal, reason: 'urgent' });
+  for (const name of names) {
+    await open(page, `activity?q=${name}`);
+    await expect(row(page, `${name} and 2 more`)).toContainText(['Approved', 'Requested approval']);
+  }
 });
 
 test.describe(() => {
@@ -201,21 +258,23 @@ test.describe(() => {
     const rows = row(page, namespaceId);
     await open(page, `services/address?ip=${ip}`);
     await expect(rows).toHaveText([/alone.*Enabled0/, /shared.*Enabled1/, /standby.*Disabled by its client/]);
-    await page.getByRole('button', { name: 'Disable all' }).click();
+    await page.getByRole('button', { name: 'Drain', exact: true }).click();
     await expect(page.getByRole('dialog').locator('.notice')).toHaveText(
       `No healthy instance will be left for:alone (${namespaceId}): no other instance`,
     );
-    await confirm(page, 'Disable anyway');
+    await confirm(page, 'Drain anyway');
     await expect(rows).toHaveText([/Disabled0/, /Disabled1/, /Disabled0/]);
     await page.getByRole('button', { name: 'Enable all' }).click();
     await confirm(page, 'Enable 3 instances');
     await expect(rows).toHaveText([/Enabled0/, /Enabled1/, /Disabled by its client/]);
 
     // The replacement is drained while the dialog is open.
-    await open(page, 'services/address?ip=127.0.6.78');
-    await page.getByRole('button', { name: 'Disable all' }).click();
+    await open(page, `services/detail?ns=${namespaceId}&group=DEFAULT_GROUP&name=shared`);
+    await page.getByRole('button', { name: /^Actions for 127.0.6.78/ }).click();
+    await page.getByRole('link', { name: 'Drain its host…' }).click();
+    await expect(page.getByRole('dialog', { name: 'Drain 127.0.6.78' })).toBeVisible();
     await api('POST', '/v3/admin/muster/address/drain', { ip, force: true });
-    await page.getByRole('button', { name: 'Disable 1 instance' }).click();
+    await page.getByRole('button', { name: 'Drain 1 instance' }).click();
     await expect(page.getByRole('dialog')).toContainText(/shared .*: 1 disabled.*Refused/);
     await screenshot(page, 'drain-refused');
     for (const [serviceName, host] of [

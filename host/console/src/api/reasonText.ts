@@ -71,7 +71,10 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'disk-full': ['节点的磁盘空间不足，无法保存。'],
   'upgrade-required': [({ option, release }) => `${option} 要求所有节点运行 ${release}。请关闭此项，或先完成升级。`],
 
-  'parameter-missing': [({ parameter }) => `缺少必填项 ${parameter}。`],
+  'parameter-missing': [
+    ({ parameter }) => `缺少必填项 ${parameter}。`,
+    ({ parameter }) => `${label(PARAMETERS, parameter)} is required.`,
+  ],
   'parameter-too-long': [
     (reason) => parameterRule(reason, `不能超过 ${reason.max} 个字符。`),
     (reason) => parameterRule(reason, `may have at most ${reason.max} characters.`),
@@ -101,27 +104,45 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'password-too-long': [({ max }) => `密码不能超过 ${max} 字节（UTF-8）。`],
   'password-well-known': ['密码是常见的默认密码或与用户名相同，请换一个。'],
   'invalid-account-name': [({ max }) => `名称最多 ${max} 个字符，且不能包含空格、逗号或冒号。`],
-  'user-exists': [({ user }) => `用户 ${user} 已存在。`],
-  'user-not-found': [({ user }) => `用户 ${user} 不存在。`],
-  'role-not-found': [({ role }) => `角色 ${role} 不存在。`],
-  'role-assigned': [({ user, role }) => `${user} 已拥有角色 ${role}。`],
-  'api-key-exists': [({ name }) => `API 密钥 ${name} 已存在。`],
+  'user-exists': [({ user }) => `用户 ${user} 已存在。`, ({ user }) => `The user ${user} already exists.`],
+  'user-not-found': [({ user }) => `用户 ${user} 不存在。`, ({ user }) => `There is no user ${user}.`],
+  'role-not-found': [({ role }) => `角色 ${role} 不存在。`, ({ role }) => `There is no role ${role}.`],
+  'role-assigned': [
+    ({ user, role }) => `${user} 已拥有角色 ${role}。`,
+    ({ user, role }) => `${user} already has the role ${role}.`,
+  ],
+  'api-key-exists': [({ name }) => `API 密钥 ${name} 已存在。`, ({ name }) => `The API key ${name} already exists.`],
 
-  'namespace-exists': [({ namespace }) => `命名空间 ${namespace} 已存在。`],
-  'invalid-namespace-id': ['命名空间 ID 过长，或包含英文字母、数字、_ 和 - 以外的字符。'],
+  'namespace-exists': [
+    ({ namespace }) => `命名空间 ${namespace} 已存在。`,
+    ({ namespace }) => `The namespace ${namespace} already exists.`,
+  ],
+  'invalid-namespace-id': [
+    '命名空间 ID 过长，或包含英文字母、数字、_ 和 - 以外的字符。',
+    'A namespace ID may have up to 64 ASCII letters, digits, _ and -.',
+  ],
 
-  'service-exists': ['该服务已存在。'],
-  'service-not-found': ['服务不存在，可能已被删除。'],
+  'service-exists': ['该服务已存在。', 'The service already exists.'],
+  'service-not-found': ['服务不存在，可能已被删除。', 'The service does not exist. It may have been deleted.'],
   'service-not-empty': ['服务还有实例，请先移除实例。', 'The service still has instances. Remove them first.'],
-  'service-is-ephemeral': ['这是临时服务，不能添加持久化实例。'],
-  'service-is-persistent': ['这是持久化服务，不能添加临时实例。'],
+  'service-is-ephemeral': [
+    '这是临时服务，不能添加持久化实例。',
+    'The service is ephemeral, so it takes no persistent instances.',
+  ],
+  'service-is-persistent': [
+    '这是持久化服务，不能添加临时实例。',
+    'The service is persistent, so it takes no ephemeral instances.',
+  ],
   'service-changed': [
     '服务的设置刚刚被他人修改，未保存。请再保存一次。',
     'Another user changed the service at the same moment. Nothing was saved. Save again.',
   ],
-  'invalid-port': ['端口必须在 0 到 65535 之间。'],
-  'invalid-weight': ['权重必须在 0 到 10000 之间。'],
-  'invalid-cluster-name': ['集群名只能包含英文字母、数字和 -'],
+  'invalid-port': ['端口必须在 0 到 65535 之间。', 'The port must be from 0 to 65535.'],
+  'invalid-weight': ['权重必须在 0 到 10000 之间。', 'The weight must be from 0 to 10000.'],
+  'invalid-cluster-name': [
+    '集群名只能包含英文字母、数字和 -',
+    'The cluster name may contain only ASCII letters, digits and -',
+  ],
   'invalid-selector': [
     '选择器的格式应为 CONSUMER.label.x = PROVIDER.label.x，多个条件用 & 连接。',
     'Write the selector as CONSUMER.label.x = PROVIDER.label.x, and join several with &.',
@@ -143,19 +164,34 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
     'Another user changed the configuration meanwhile. Your change was not made.',
   ],
   'config-busy': ['配置正在被修改，请稍后重试。'],
-  'content-blank': ['内容不能为空。'],
-  'content-too-large': [({ max }) => `内容超过了 ${max} 字节的上限。`],
+  'content-blank': ['内容不能为空。', 'The content must not be blank.'],
+  'content-too-large': [
+    ({ max }) => `内容超过了 ${max} 字节的上限。`,
+    ({ max }) => `The content exceeds the limit of ${max} bytes.`,
+  ],
   'invalid-syntax': [
     ({ format, line, column }, message) =>
       `内容不是有效的 ${format}（第 ${line} 行，第 ${column} 列）：${syntaxText(message)}`,
   ],
   'validation-failed': [(_, message) => `校验未通过。节点返回：${message}`],
-  'invalid-tag': [({ tag }) => `标签 ${tag} 无效。`],
-  'too-many-tags': [({ max }) => `标签最多 ${max} 个。`],
-  'too-many-betas': [({ max }) => `每个配置最多有 ${max} 个灰度版本，请先停止一个。`],
-  'beta-not-found': ['此配置没有灰度版本。'],
-  'count-quota-exceeded': [({ max }) => `配置数量已达到配额（${max} 个）。`],
-  'size-quota-exceeded': [({ bytes, max }) => `内容有 ${bytes} 字节，超过了每个配置 ${max} 字节的配额。`],
+  'invalid-tag': [
+    ({ tag }) => `标签 ${tag} 无效。`,
+    ({ tag }) => `The tag ${tag} has characters that are not allowed.`,
+  ],
+  'too-many-tags': [({ max }) => `标签最多 ${max} 个。`, ({ max }) => `A configuration may have at most ${max} tags.`],
+  'too-many-betas': [
+    ({ max }) => `每个配置最多有 ${max} 个灰度版本，请先停止一个。`,
+    ({ max }) => `A configuration may have at most ${max} betas. Stop one first.`,
+  ],
+  'beta-not-found': ['此配置没有灰度版本。', 'The configuration has no beta.'],
+  'count-quota-exceeded': [
+    ({ max }) => `配置数量已达到配额（${max} 个）。`,
+    ({ max }) => `The quota of ${max} configurations is reached.`,
+  ],
+  'size-quota-exceeded': [
+    ({ bytes, max }) => `内容有 ${bytes} 字节，超过了每个配置 ${max} 字节的配额。`,
+    ({ bytes, max }) => `The content has ${bytes} bytes, and the quota allows ${max}.`,
+  ],
   'import-stopped': [
     ({ config, published, total }, message) =>
       `导入在 ${config} 处中断，${total} 个配置中已发布 ${published} 个。节点返回：${message}`,

@@ -3,9 +3,11 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { accountProvider } from '../api/accounts';
 import { useSession } from '../api/session';
-import { href, hrefWith, useRoute } from '../lib/router';
+import { hasUnsavedInput, href, hrefWith, useRoute } from '../lib/router';
+import { useDrafts } from '../pages/configs/draft';
 import { Button } from '../ui/Button';
 import { Dialog } from '../ui/Dialog';
+import { Notice } from '../ui/Notice';
 import { Properties } from '../ui/Properties';
 import { ChangePassword } from './ChangePassword';
 import { signOut } from './signIn';
@@ -17,6 +19,7 @@ export function Account(): JSX.Element {
   const [dialog, setDialog] = useState<'account' | 'password'>();
   const close = (): void => setDialog(undefined);
   useRoute();
+  const drafts = Object.values(useDrafts()).flatMap((draft) => draft?.key.dataId ?? []);
   if (user === null) {
     const title = setupRequired ? t.setUp : t.signIn;
     return (
@@ -27,6 +30,8 @@ export function Account(): JSX.Element {
     );
   }
   const isLocal = !accountProvider(user);
+  const hasInput = dialog === 'account' && hasUnsavedInput();
+  const losesWork = drafts.length > 0 || hasInput;
   return (
     <>
       <button
@@ -42,7 +47,15 @@ export function Account(): JSX.Element {
         {administrator && <small class="muted">{t.administrator}</small>}
       </button>
       {dialog === 'account' && (
-        <Dialog title={t.signedInAs(user)} confirm={t.signOut} onSubmit={signOut} onClose={close}>
+        <Dialog
+          title={t.signedInAs(user)}
+          confirm={losesWork ? t.discardAndSignOut : t.signOut}
+          danger={losesWork}
+          onSubmit={signOut}
+          onClose={close}
+        >
+          {drafts.length > 0 && <Notice tone="warning">{t.draftsLost(drafts.join(', '))}</Notice>}
+          {hasInput && <Notice tone="warning">{t.inputLost}</Notice>}
           {isLocal ? (
             <div class="row">
               <Button icon={KeyRound} onClick={() => setDialog('password')}>

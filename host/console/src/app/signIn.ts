@@ -2,6 +2,8 @@ import { ApiError, call } from '../api/client';
 import { setSignedOut } from '../api/login';
 import { queryClient, SESSION } from '../api/query';
 import type { Session } from '../api/session';
+import { discardUnsavedInput } from '../lib/router';
+import { discardDrafts } from '../pages/configs/draft';
 import { t } from './text';
 
 /** Logs the browser in. `wrong` is the message for a wrong password. */
@@ -18,9 +20,12 @@ export function showSession(session: Session): void {
   queryClient.setQueryData([SESSION, {}], session);
 }
 
+/** Ends the login, and discards all unsaved work. The caller asks first. */
 export async function signOut(): Promise<void> {
   await call('delete', SESSION, {});
   // Drafts and loaded data must not outlast the login.
+  discardDrafts();
+  discardUnsavedInput();
   sessionStorage.clear();
   setSignedOut();
   location.reload();

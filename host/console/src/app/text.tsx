@@ -45,6 +45,11 @@ export const t = {
   singleSignOn: tr('Sign in with SSO', '使用单点登录'),
   ldapHint: tr('You can use your LDAP account.', '可以使用 LDAP 账号。'),
   signOut: tr('Sign out', '退出登录'),
+  draftsLost: tr(
+    (names: string) => `Signing out discards your drafts of ${names}.`,
+    (names) => `退出登录会放弃以下配置的草稿：${names}`,
+  ),
+  inputLost: tr('Signing out discards your unsaved changes on this page.', '退出登录会放弃此页面上未保存的修改。'),
   signedInAs: tr(
     (user: string) => `Signed in as ${user}`,
     (user) => `当前用户：${user}`,

@@ -18,8 +18,8 @@ export function bindingsHref(namespace?: string): string {
   return href('services/bindings', { ns: namespace });
 }
 
-export function addressHref(ip: string): string {
-  return href('services/address', { ip });
+export function addressHref(ip: string, params: Params = {}): string {
+  return href('services/address', { ip, ...params });
 }
 
 export function configHref({ namespace, group, name }: Named, params: Params = {}): string {

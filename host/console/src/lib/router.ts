@@ -21,7 +21,7 @@ const guards = new Set<() => boolean>();
 /** The address has changed, but the view stays until the user decides about its unsaved input. */
 export const isLeaving: Store<boolean> = createStore(false);
 
-function hasUnsavedInput(): boolean {
+export function hasUnsavedInput(): boolean {
   return [...guards].some((isEdited) => isEdited());
 }
 
@@ -44,6 +44,11 @@ export function guardView(isEdited: () => boolean): () => void {
     // A save that was under way has answered the question.
     if (isLeaving.value) followAddress();
   };
+}
+
+/** Lets the page be unloaded without a question. */
+export function discardUnsavedInput(): void {
+  guards.clear();
 }
 
 export function confirmLeaving(): void {

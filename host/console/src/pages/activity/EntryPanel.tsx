@@ -20,7 +20,7 @@ function FieldChange({ name, before, after }: Schemas['AuditField']): JSX.Elemen
   );
 }
 
-function ChangeSection({ change }: { change: Change }): JSX.Element {
+function ChangeSection({ change, entry }: { change: Change; entry: Entry }): JSX.Element {
   const { object, fields = [] } = change;
   const nameOf = useNamespaceName();
   const address = objectHref(object);
@@ -28,7 +28,7 @@ function ChangeSection({ change }: { change: Change }): JSX.Element {
     <PanelSection title={objectName(object, nameOf)} aside={address && <a href={address}>{text.open}</a>}>
       <p class="secondary">
         {dotted(
-          action(change),
+          action(change, entry),
           label(kinds, object.kind),
           object.namespaceId && nameOf(object.namespaceId),
           object.groupName,
@@ -53,10 +53,10 @@ export function EntryPanel({ entry, onClose }: { entry: Entry; onClose: () => vo
             [text.from, entry.from || UNKNOWN],
           ]}
         />
-        {entry.note && <pre>{entry.note}</pre>}
+        {entry.note && entry.altered.length === 0 && <pre>{entry.note}</pre>}
       </PanelSection>
       {entry.altered.map((change) => (
-        <ChangeSection key={change.what} change={change} />
+        <ChangeSection key={change.what} change={change} entry={entry} />
       ))}
       {entry.more > 0 && (
         <PanelSection>

@@ -1,3 +1,4 @@
+import { isGroup } from '../../api/accounts';
 import type { Schemas } from '../../api/client';
 import { dotted } from '../../lib/format';
 import { label } from '../../lib/i18n';
@@ -36,6 +37,50 @@ function isProposal({ what }: Change): boolean {
   return what.startsWith('proposal for ');
 }
 
+/** Returns whether a change only names a further configuration of a proposal. */
+function isProposalPart(change: Change): boolean {
+  return isProposal(change) && !change.fields?.length;
+}
+
+/** Returns the items that a change adds to a list, and those that it removes. The node itemizes only long lists. */
+function listChange({ fields = [] }: Change, list: string): { added: string[]; removed: string[] } {
+  const items = (name: string, side: 'before' | 'after'): string[] =>
+    fields.find((field) => field.name === name)?.[side]?.split(', ') ?? [];
+  const [before, after] = [items(list, 'before'), items(list, 'after')];
+  return {
+    added: [...after.filter((item) => !before.includes(item)), ...items(`${list}.added`, 'after')],
+    removed: [...before.filter((item) => !after.includes(item)), ...items(`${list}.removed`, 'after')],
+  };
+}
+
+/** The lists of users, roles and keys, with the actions that add to them and remove from them. */
+const LISTS = [
+  ['roles', text.roleGiven, text.roleTaken],
+  ['users', text.roleGiven, text.roleTaken],
+  ['permissions', text.granted, text.revoked],
+] as const;
+
+function isAccount({ object }: Change): boolean {
+  return object.kind === 'user' || object.kind === 'role';
+}
+
+/** A provider's group is stored from its first role to its last, so it is neither created nor deleted. */
+function isOfGroup({ object }: Change): boolean {
+  return object.kind === 'user' && isGroup(object.name ?? '');
+}
+
+/** Names a change of access, and the roles, users or permissions that it concerns. */
+export function accessChange(change: Change): { action: string; items: string[] } | undefined {
+  if (!isAccount(change) || !(isOfGroup(change) || (change.was && change.is))) return undefined;
+  for (const [list, gave, took] of LISTS) {
+    const { added, removed } = listChange(change, list);
+    if (added.length > 0 && removed.length > 0) return undefined;
+    if (added.length > 0) return { action: gave, items: added };
+    if (removed.length > 0) return { action: took, items: removed };
+  }
+  return change.fields?.some(({ name }) => name === 'password') ? { action: text.passwordSet, items: [] } : undefined;
+}
+
 function outcome({ is, fields = [] }: Change): string {
   const field = (key: string): string | undefined => fields.find(({ name }) => name === key)?.after ?? undefined;
   const decided = is ? field('decision.outcome') || 'waiting' : 'removed';
@@ -44,25 +89,32 @@ function outcome({ is, fields = [] }: Change): string {
 }
 
 /** Returns the change that names an entry's action. An approval also publishes, and a publish can supersede a proposal. */
-export function mainChange({ altered }: Entry): Change | undefined {
+export function mainChange(entry: Entry): Change | undefined {
+  const altered = entry.altered.filter((change) => !isProposalPart(change));
   const isApproval = (change: Change): boolean => isProposal(change) && outcome(change).endsWith('approved');
   return (
     altered.find(isApproval) ??
+    // Deleting a role changes its users, and deleting a user changes their roles.
+    altered.find((change) => isAccount(change) && !isOfGroup(change) && !change.is) ??
     altered.find((change) => !isProposal(change)) ??
     altered.findLast(({ is }) => is) ??
     altered[0]
   );
 }
 
-export function action(change: Change | undefined): string {
+export function action(change: Change | undefined, { note }: Entry): string {
   if (!change) return text.noted;
   const { object, was, is, fields = [] } = change;
+  if (isProposalPart(change)) return text.inProposal;
   if (isProposal(change)) return label(proposals, outcome(change));
+  if (note === 'rollback') return text.rolledBack;
   if (object.overrides) return overrideAction(change);
   if (fields.some(({ name }) => name === 'because')) {
     return fields.some(({ name, after }) => name === 'healthy' && after === 'true') ? text.healthy : text.unhealthy;
   }
   if (object.kind === 'instance') return instanceAction(change);
+  const access = accessChange(change);
+  if (access) return access.action;
   if (!is) return text.deleted;
   // A service that a client registered has no stored settings until the first change, so `was` says nothing.
   if (object.kind === 'service') {

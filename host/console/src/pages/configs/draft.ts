@@ -38,6 +38,8 @@ export interface Draft {
   source?: Snapshot & { name: string; rule: BetaRule };
   /** The published version from which that beta was started, if another one has or may have replaced it. */
   forkedFrom?: Snapshot | 'unknown';
+  /** The earlier content from which a rollback began. */
+  restored?: string;
   /** Limits the publish to some clients. */
   rule?: BetaRule;
   /** Chosen or pasted. Otherwise, the draft has that of the version that it began from. */
@@ -61,6 +63,11 @@ addEventListener('beforeunload', (event) => {
 /** Returns the drafts by the `resource` of their configuration. */
 export function useDrafts(): Record<string, Draft | undefined> {
   return useStore(drafts);
+}
+
+export function discardDrafts(): void {
+  drafts.set({});
+  sessionStorage.removeItem(STORAGE_KEY);
 }
 
 export function setDraft(key: ConfigKey, draft: Draft | undefined): void {

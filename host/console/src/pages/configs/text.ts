@@ -157,10 +157,25 @@ export const text = {
     'The history does not reach back to the start of the beta. Check that the difference undoes no later change.',
     '历史记录未覆盖到灰度开始的时间。请确认这些差异不会撤销此后的修改。',
   ),
+  proposalsUnknown: tr('Could not check for waiting proposals', '无法检查是否有等待审批的申请'),
+  listenersUnknown: tr('Could not check whether the listeners are up to date', '无法检查监听者是否已同步'),
   unchangedSince: tr('No other user has published since you began', '你开始编辑后无人发布'),
   changedSince: tr(
     (user: string, time: string) => `${user} published another version at ${time}.`,
     (user, time) => `${user} 于 ${time} 发布了另一个版本。`,
+  ),
+  youPublishedSince: tr(
+    (time: string) => `You published another version at ${time}.`,
+    (time) => `你于 ${time} 发布了另一个版本。`,
+  ),
+  draftPublished: tr(
+    (time: string) => `You published this draft at ${time}.`,
+    (time) => `你已于 ${time} 发布了此草稿。`,
+  ),
+  closeDraft: tr('Close the draft', '关闭草稿'),
+  unconfirmed: tr(
+    'No response arrived, so the change may have been made. Check before you repeat it.',
+    '没有收到响应，修改可能已经生效。请先核对再重试。',
   ),
   changedSinceBeta: tr(
     (user: string, time: string) => `${user} published another version at ${time}, after the beta was started.`,
@@ -236,6 +251,10 @@ export const text = {
   publishBetaIn: tr(
     (rule: string, namespace: string) => `Publish the beta for ${rule} in ${namespace}`,
     (rule, namespace) => `在 ${namespace} 向 ${rule} 发布灰度`,
+  ),
+  betaWasPublished: tr(
+    (name: string, rule: string, namespace: string) => `Beta of ${name} released in ${namespace}, only for ${rule}`,
+    (name, rule, namespace) => `${name} 的新灰度版本仅对 ${namespace} 中的 ${rule} 生效`,
   ),
   wasPublished: tr(
     (name: string, namespace: string) => `Published ${name} in ${namespace}`,

@@ -6,9 +6,8 @@ export const t = {
     (services?: number, members?: number) => {
       const parts = [services && plural(services, 'service'), members && plural(members, 'member')].filter(Boolean);
       if (parts.length === 0) return 'Nothing needs attention';
-      return parts.length === 1 && (services || members) === 1
-        ? `${parts[0]} is healthy`
-        : `All ${parts.join(' and ')} are healthy`;
+      if ((services || members) !== 1) return `All ${parts.join(' and ')} are healthy`;
+      return `${parts.join(' and ')} ${parts.length === 1 ? 'is' : 'are'} healthy`;
     },
     (services, members) =>
       `${[services && `${services} 个服务`, members && `${members} 个节点`].filter(Boolean).join('和 ')}全部正常`,

@@ -1,5 +1,6 @@
 import { type LucideIcon, Undo2, Upload } from 'lucide-preact';
 import type { JSX } from 'preact';
+import type { Schemas } from '../../api/client';
 import { dotted, time } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { Card } from '../../ui/Card';
@@ -9,6 +10,8 @@ import type { Tone } from '../../ui/tone';
 import { type Plugin, versionName } from './plugin';
 import { entries, t as rolloutText } from './rolloutText';
 import { t } from './text';
+
+type Story = Schemas['PluginHistoryEntry'][];
 
 const SHOWN = 8;
 const APPEARANCE: Record<string, [Tone, LucideIcon?]> = {
@@ -22,9 +25,19 @@ const APPEARANCE: Record<string, [Tone, LucideIcon?]> = {
   replaced: ['muted'],
 };
 
+/** The member that took an operator's rollback records the request, which names the user, and also its effect. */
+function withoutEchoes(story: Story): Story {
+  const isRequested = story.some(({ code }) => code === 'rollback-requested');
+  return story.filter(({ code, values }) => !(isRequested && code === 'rolled-back' && values?.reason === 'operator'));
+}
+
 export function History({ plugin }: { plugin: Plugin }): JSX.Element {
   const all = [...plugin.versions, ...plugin.former]
-    .flatMap((version) => (version.story ?? []).map((entry) => ({ ...entry, version: versionName(version) })).reverse())
+    .flatMap((version) =>
+      withoutEchoes(version.story ?? [])
+        .map((entry) => ({ ...entry, version: versionName(version) }))
+        .reverse(),
+    )
     .sort((a, b) => b.time - a.time);
   return (
     <Card title={t.history} footer={all.length > SHOWN && common.notListed(all.length - SHOWN)}>

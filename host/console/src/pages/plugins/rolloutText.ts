@@ -124,7 +124,7 @@ export const entries = {
   replaced: tr('replaced', '已被替换'),
   restored: tr('restored', '已恢复'),
   promoted: tr('promoted by an operator', '被手动推进'),
-  'activation-requested': tr('activated by an operator', '被手动生效'),
+  'activation-requested': tr('activation requested', '被要求立即生效'),
   accepted: tr('differences accepted', '差异已被接受'),
   'rollback-requested': tr('rolled back by an operator', '被手动回滚'),
   quarantined: tr('quarantined', '已隔离'),

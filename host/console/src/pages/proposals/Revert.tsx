@@ -26,6 +26,7 @@ export function Revert({ id, missing }: { id: string; missing: string | undefine
           change={{ namespaceId: plan.namespaceId, comment: plan.comment }}
           // A response has `null` where a request omits a field. The node reads both alike.
           plan={plan.edits as Planned[]}
+          isRollback
           onClose={() => setPlan(undefined)}
         >
           <p class="secondary">{t.revertEffect}</p>

@@ -34,6 +34,8 @@ interface Props {
   /** `propose` makes it a proposal even if no rule requires one. */
   change: Omit<Change, 'edits'> & { namespaceId: string };
   plan: Planned[];
+  /** The plan restores earlier contents. */
+  isRollback?: boolean;
   onDone?: () => void;
   onClose: () => void;
   /** Remarks above the edits. */
@@ -80,12 +82,15 @@ export function ChangeDialog({ title, change, onDone, onClose, children, ...prop
   const unresolved = plan.filter(isUnresolved).map(({ edit }) => edit);
   const undoing = plan.filter(({ rebased }) => rebased && rebased !== 'merged').map(({ edit }) => edit);
   const isBlocked = !!refusal || unresolved.length > 0;
-  const onlyPublishes = plan.every(({ edit }) => edit.action === 'publish');
+  const onlyPublishes = plan.every(({ edit }) => edit.action === 'publish' && !edit.rule);
   const asksToAccept = !isBlocked && edits.some(hasErrors);
   const isChecked = checked === plan && query.isSuccess && !query.isPlaceholderData;
 
   async function submit(): Promise<void> {
-    const id = await submitChange({ ...change, edits: plan.map(({ edit }) => edit), comment, propose });
+    const id = await submitChange(
+      { ...change, edits: plan.map(({ edit }) => edit), comment, propose },
+      { isRollback: props.isRollback },
+    );
     onDone?.();
     if (id) showProposal(id);
     else toast((onlyPublishes ? listText.publishedCount : proposalText.appliedCount)(plan.length));

@@ -37,6 +37,8 @@ export interface Planned {
 /** The node's limit. */
 export const MAX_EDITS = 256;
 const VERSION_CONFLICT = 60001;
+/** The statuses of a request whose response was lost, on the way to the browser or to a proxy. */
+const UNANSWERED = [0, 502, 504];
 
 function asJson(change: Change): Options {
   const body = { ...change, comment: change.comment?.trim() || undefined };
@@ -51,10 +53,23 @@ function explained(error: unknown, conflict: string): unknown {
   return error instanceof ApiError && error.code === VERSION_CONFLICT ? new Error(conflict) : error;
 }
 
-/** Returns the id of the proposal, if it was proposed. `conflict` replaces the message of a failed condition. */
-export async function submitChange(change: Change, conflict = text.changedSinceOpened): Promise<string | null> {
-  const { proposal } = await call('post', '/v3/admin/muster/config/change', {}, asJson(change)).catch((error) => {
-    throw explained(error, conflict);
+interface Submission {
+  /** Replaces the message of a failed condition. */
+  conflict?: string;
+  /** The change restores earlier contents, which the activity then says. */
+  isRollback?: boolean;
+}
+
+/** Returns the id of the proposal, if it was proposed. */
+export async function submitChange(
+  change: Change,
+  { conflict = text.changedSinceOpened, isRollback }: Submission = {},
+): Promise<string | null> {
+  const options = { ...asJson(change), headers: isRollback ? { 'Muster-Rollback': 'true' } : undefined };
+  const { proposal } = await call('post', '/v3/admin/muster/config/change', {}, options).catch((error) => {
+    throw error instanceof ApiError && UNANSWERED.includes(error.status)
+      ? new Error(text.unconfirmed)
+      : explained(error, conflict);
   });
   return proposal ?? null;
 }

@@ -23,8 +23,10 @@ export function obstacles({ draft, state, check, hasQuorum }: Editing): string[]
 
 export function Checks({ editing }: { editing: Editing }): JSX.Element {
   const { config, state, draft, check } = editing;
-  const stale = useListeners(config).data?.items.filter(({ staleSince }) => staleSince !== null).length ?? 0;
-  const rival = useProposals(config).data?.find(({ id }) => !draft.proposal?.own || id !== draft.proposal.id);
+  const listeners = useListeners(config);
+  const proposals = useProposals(config);
+  const stale = listeners.data?.items.filter(({ staleSince }) => staleSince !== null).length ?? 0;
+  const rival = proposals.data?.find(({ id }) => !draft.proposal?.own || id !== draft.proposal.id);
   const isChecking = !check.isCurrent && !check.error && draft.content.trim() !== '';
   return (
     <>
@@ -41,6 +43,8 @@ export function Checks({ editing }: { editing: Editing }): JSX.Element {
         !findConflict(draft, state) && <Status tone="good">{text.unchangedSince}</Status>
       )}
       {rival && !draft.rule && <Status tone="warning">{proposalText.waitsAlready(rival.author)}</Status>}
+      {proposals.isError && <Status tone="warning">{text.proposalsUnknown}</Status>}
+      {listeners.isError && <Status tone="warning">{text.listenersUnknown}</Status>}
       {stale > 0 && (
         <Status tone="warning">
           {text.staleListeners(stale)}{' '}

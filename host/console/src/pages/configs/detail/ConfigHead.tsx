@@ -37,7 +37,11 @@ export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }):
     <div class="config-head">
       <h1>{config.dataId}</h1>
       {isSecret && <SecretBadge />}
-      {hasDraft ? <Badge tone="warning">{text.draftBadge}</Badge> : !published(state) && <Badge>{text.newBadge}</Badge>}
+      {hasDraft && !editing.publishedAs ? (
+        <Badge tone="warning">{text.draftBadge}</Badge>
+      ) : (
+        !published(state) && <Badge>{text.newBadge}</Badge>
+      )}
       {tab === 'content' && (hasDraft || state.versions.length > 0) && (
         <Badge tone={draft.rule && 'accent'}>
           {draft.rule ? text.forBeta(shortRule(draft.rule), namespace) : text.forEveryone(namespace)}

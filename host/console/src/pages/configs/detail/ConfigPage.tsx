@@ -38,7 +38,9 @@ function Loaded({ config, state, error }: { config: ConfigKey; state: ConfigStat
   const [name] = useParam('tab');
   const tab = Object.hasOwn(TABS, name) ? (name as keyof typeof TABS) : 'content';
   const Tab = TABS[tab];
-  const panel = tab === 'content' && editing.layout !== 'edit' && <ReviewPanel editing={editing} />;
+  const panel = tab === 'content' && editing.layout !== 'edit' && !editing.publishedAs && (
+    <ReviewPanel editing={editing} />
+  );
   return (
     <Page {...frame(config)} panel={!editing.isConcealed && panel}>
       <ConfigHead editing={editing} tab={tab} />

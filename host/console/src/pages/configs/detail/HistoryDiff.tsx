@@ -79,7 +79,8 @@ export function HistoryDiff({ editing, change, later }: Props): JSX.Element {
     if (!revision || revision.encrypted || (running && !origin?.source)) return undefined;
     // A rollback keeps the current details. A deleted configuration has none, and gets its own back.
     const details = rule || published(editing.state) ? undefined : revision.details;
-    return { content: revision.content, type: editable(revision.type), rule, details, ...(running && origin) };
+    const { content } = revision;
+    return { content, restored: content, type: editable(revision.type), rule, details, ...(running && origin) };
   }
   const shown = after ?? before;
   const format = formatOf(editing.config.dataId, shown?.type ?? 'text');

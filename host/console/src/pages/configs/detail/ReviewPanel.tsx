@@ -67,7 +67,9 @@ export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
     const isStillOpen = location.hash === address;
     if (isStillOpen) navigate(hrefWith({ view: null }), { replace: true });
     if (id && isStillOpen) showProposal(id);
-    else toast(id ? proposalText.requested : text.wasPublished(config.dataId, namespace));
+    else if (id) toast(proposalText.requested);
+    else if (draft.rule) toast(text.betaWasPublished(config.dataId, shortRule(draft.rule), namespace));
+    else toast(text.wasPublished(config.dataId, namespace));
   }
 
   const [label, note] = promise(editing, approvers !== undefined);

@@ -27,5 +27,6 @@ export async function submitDraft(
   const { key, comment, proposal } = draft;
   const replaces = proposal?.own ? [proposal.id] : [];
   const change: Change = { namespaceId: key.namespaceId, edits: draftEdits(draft, seen, name), comment, propose };
-  return submitChange(propose ? { ...change, replaces } : change, text.changedMeanwhile);
+  const isRollback = draft.content === draft.restored;
+  return submitChange(propose ? { ...change, replaces } : change, { conflict: text.changedMeanwhile, isRollback });
 }

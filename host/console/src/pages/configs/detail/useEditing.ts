@@ -5,8 +5,9 @@ import { usePermission } from '../../../api/session';
 import { useParam } from '../../../lib/router';
 import { changeDraft, type Draft, newDraft, useDrafts } from '../draft';
 import type { Layout } from '../editor/mount';
-import { type ConfigKey, type ConfigState, named, published, resource } from '../model';
+import { type ConfigKey, type ConfigState, type ConfigVersion, named, published, resource } from '../model';
 import { type Check, useCheck } from '../useCheck';
+import { usePublishedDraft } from './usePublishedDraft';
 
 /** One configuration while it is open. */
 export interface Editing {
@@ -17,6 +18,8 @@ export interface Editing {
   /** The user's draft, or else the published version. */
   draft: Draft;
   hasDraft: boolean;
+  /** The version that the draft has become, if it is published already. */
+  publishedAs: ConfigVersion | undefined;
   change(changes: Partial<Draft>): void;
   layout: Layout;
   setLayout(layout: Layout): void;
@@ -52,6 +55,7 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
     state,
     draft,
     hasDraft: stored !== undefined,
+    publishedAs: usePublishedDraft(draft, state),
     change: (changes) => changeDraft(draft, changes),
     layout: stored && (view === 'split' || view === 'unified') ? view : 'edit',
     setLayout,

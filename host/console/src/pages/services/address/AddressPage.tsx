@@ -1,6 +1,5 @@
-import { CircleCheck, CircleMinus, Server } from 'lucide-preact';
+import { CircleCheck, Server, ServerOff } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { useApi } from '../../../api/query';
 import { usePermission } from '../../../api/session';
 import { Page } from '../../../app/Page';
@@ -9,7 +8,7 @@ import { InstanceStatus } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
 import { address, number } from '../../../lib/format';
 import { serviceHref, serviceOf } from '../../../lib/links';
-import { href } from '../../../lib/router';
+import { href, useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
 import { Card } from '../../../ui/Card';
@@ -22,7 +21,7 @@ import { type Column, Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
 import { lacksClient, Origin } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
-import { type Change, ChangeAll, type Located, locatedKey, needing } from './ChangeAll';
+import { ChangeAll, type Located, locatedKey, needing } from './ChangeAll';
 import { t } from './text';
 
 function State({ instance: { enabled, overrides } }: Located): JSX.Element {
@@ -81,7 +80,7 @@ function instanceHref(row: Located): string {
 /** The instances of all services at one address. */
 export function AddressPage({ ip }: { ip: string }): JSX.Element {
   const query = useApi('/v3/admin/muster/address', { ip }, { poll: 3000 });
-  const [change, setChange] = useState<Change>();
+  const [change, setChange] = useParam('change');
   const missing = usePermission('write', 'services');
   const instances = query.data?.instances ?? [];
   const services = new Set(instances.map((row) => serviceHref(serviceOf(row)))).size;
@@ -92,7 +91,7 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
         {(['enable', 'disable'] as const).map((one) => (
           <Button
             key={one}
-            icon={one === 'enable' ? CircleCheck : CircleMinus}
+            icon={one === 'enable' ? CircleCheck : ServerOff}
             missing={missing}
             disabled={needing(one, instances).length === 0}
             onClick={() => setChange(one)}
@@ -116,8 +115,8 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
           )}
         </Async>
       </Card>
-      {change && query.data && (
-        <ChangeAll ip={ip} change={change} initial={query.data} onClose={() => setChange(undefined)} />
+      {(change === 'disable' || change === 'enable') && query.data && query.isFetchedAfterMount && (
+        <ChangeAll ip={ip} change={change} initial={query.data} onClose={() => setChange('')} />
       )}
     </Page>
   );

@@ -89,7 +89,8 @@ export function ChangeAll({ ip, change, initial, onClose }: Props): JSX.Element 
     const causes = left.slice(0, SHOWN).map((one) => `${name(one)}: ${failures.get(locatedKey(one)) ?? obstacle(one)}`);
     throw new Error(t.left(left.length, causes.join(' ')));
   }
-  const confirm = force ? t.force : instanceText.confirm(instanceText[change], chosen.length);
+  const verb = change === 'disable' ? t.all.disable : instanceText.enable;
+  const confirm = force ? t.force : instanceText.confirm(verb, chosen.length);
   return (
     <Dialog title={t.title[change](ip)} confirm={confirm} danger={force} onSubmit={submit} onClose={onClose}>
       <p>{t.effect[change]}</p>

@@ -17,11 +17,11 @@ export const t = {
     'You cannot read all services. The others may have more instances at this address.',
     '你无法查看全部服务，其他服务在此地址可能还有实例。',
   ),
-  all: { disable: tr('Disable all', '全部下线'), enable: tr('Enable all', '全部上线') },
+  all: { disable: tr('Drain', '摘流'), enable: tr('Enable all', '全部上线') },
   title: {
     disable: tr(
-      (ip: string) => `Disable all instances at ${ip}`,
-      (ip) => `下线 ${ip} 的全部实例`,
+      (ip: string) => `Drain ${ip}`,
+      (ip) => `对 ${ip} 摘流`,
     ),
     enable: tr(
       (ip: string) => `Enable all instances at ${ip}`,
@@ -48,7 +48,7 @@ export const t = {
     zeroWeight: counted('with weight 0', '权重为 0'),
     otherProtocol: counted('with another protocol', '协议不同'),
   },
-  force: tr('Disable anyway', '仍然下线'),
+  force: tr('Drain anyway', '仍然摘流'),
   refused: tr(
     'Refused, because an instance has just lost its last replacement.',
     '操作被拒绝：有实例刚刚失去了最后一个可替代的实例。',

@@ -23,17 +23,19 @@ function apply(change: Change, id: ServiceId, instance: Instance, needsOverride:
   if (change === 'enable' && !needsOverride) {
     return call('delete', '/v3/admin/muster/overrides', { ...target, fields: 'enabled' });
   }
-  if (change === 'remove') return call('delete', '/v3/admin/ns/instance', { ...target, ephemeral });
+  if (change === 'remove')
+    return call('delete', '/v3/admin/ns/instance', { ...target, ephemeral, removeOverrides: true });
   if (change === 'enable' || change === 'disable') {
     return call('put', '/v3/admin/ns/instance/partial', { ...target, ephemeral, enabled: change === 'enable' });
   }
   return call('put', '/v3/admin/ns/health/instance', { ...target, healthy: change === 'markHealthy' });
 }
 
-/** Returns the number of enabled and healthy instances after the change. */
+/** Returns the number of healthy instances that get calls after the change. */
 function healthyAfter(change: Change, changed: Instance[], all: Instance[]): number {
   const keys = new Set(changed.map(instanceKey));
   return all.filter((instance) => {
+    if (instance.weight === 0) return false;
     if (!keys.has(instanceKey(instance))) return instance.enabled && instance.healthy && !instance.unready;
     return (
       (change === 'enable' && instance.healthy && !instance.unready) || (change === 'markHealthy' && instance.enabled)

@@ -56,6 +56,15 @@ export const t = {
     'It is persistent: the cluster checks it, and keeps it until it is removed.',
     '这是持久化实例：由集群检查，直到被移除。',
   ),
+  exists: tr(
+    (name: string, cluster: string) => `${name} already exists, in cluster ${cluster}.`,
+    (name, cluster) => `${name} 已存在于集群 ${cluster}。`,
+  ),
+  replaceText: tr(
+    (weight: number) => `Replace its weight of ${weight} and its metadata with what you have entered?`,
+    (weight) => `要用你输入的值替换它的权重（${weight}）和元数据吗？`,
+  ),
+  replace: tr('Replace instance', '替换实例'),
   host: tr('IP address or host name', 'IP 地址或主机名'),
   port: tr('Port', '端口'),
   edit: tr('Edit', '编辑'),
@@ -65,6 +74,7 @@ export const t = {
   ),
   enable: tr('Enable', '上线'),
   disable: tr('Disable', '下线'),
+  drainHost: tr('Drain its host', '对所在主机摘流'),
   remove: tr('Remove', '移除'),
   markHealthy: tr('Mark as healthy', '设为健康'),
   markUnhealthy: tr('Mark as unhealthy', '设为不健康'),

@@ -1,4 +1,4 @@
-import { CircleCheck, CircleMinus, HeartPulse, Pencil, Server, Trash2 } from 'lucide-preact';
+import { CircleCheck, CircleMinus, HeartPulse, Pencil, Server, ServerOff, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { t as shellText } from '../../../app/text';
@@ -61,6 +61,7 @@ export function useInstanceActions(props: ServiceProps): InstanceActions {
         instance.healthy ? 'markUnhealthy' : 'markHealthy',
         checker === 'NONE' && !instance.ephemeral ? [instance] : [],
       ),
+      { label: `${t.drainHost}…`, icon: ServerOff, missing, href: addressHref(instance.ip, { change: 'disable' }) },
       { label: shellText.allAtAddress, icon: Server, href: addressHref(instance.ip) },
     ];
   }
