@@ -26,7 +26,7 @@ fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<St
     let manifest = format!("[plugin]\nname = \"{name}\"\nkind = \"{kind}\"\n[grants]\n{grants}\n");
     std::fs::write(component.with_extension("toml"), manifest).unwrap();
     let output = Command::new(binary())
-        .args(["plugin", "check", "--json", "--settings", settings])
+        .args(["plugin", "check", "-o", "json", "--settings", settings])
         .arg(&component)
         .output()
         .unwrap();
@@ -255,7 +255,8 @@ fn fuzzing_finds_crashing_inputs() {
     let (code, output_text) = plugin(&["record", component, "--target", &address, "--out", trace]);
     assert_eq!(code, Some(0), "{output_text}");
     server.join().unwrap();
-    let (code, output_text) = plugin(&["fuzz", component, trace, "--runs", "12", "--seed", "3", "--json"]);
+    let (code, output_text) =
+        plugin(&["fuzz", component, trace, "--runs", "12", "--seed", "3", "-o", "json"]);
     assert_eq!(code, Some(1), "{output_text}");
     let report: Value =
         serde_json::from_str(&output_text).unwrap_or_else(|error| panic!("{error}: {output_text}"));

@@ -60,7 +60,7 @@ pub(crate) struct PluginCallArgs {
     config: Option<PathBuf>,
     /// Member lookup: directory of the files in its manifest [default: that of the settings file, or the
     /// current one]
-    #[arg(long = "directory", alias = "folder", value_name = "DIR")]
+    #[arg(long = "directory", value_name = "DIR")]
     directory: Option<PathBuf>,
     /// Push filter: JSON file of instances, such as
     /// `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`

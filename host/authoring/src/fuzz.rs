@@ -40,7 +40,7 @@ pub struct FuzzArgs {
     #[arg(long, value_name = "KIND", value_enum)]
     may_pass: Vec<TargetFailure>,
     /// Save the first trace that violates a rule to this file
-    #[arg(long = "save-trace", alias = "keep", value_name = "FILE")]
+    #[arg(long = "save-trace", value_name = "FILE")]
     keep: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,

@@ -60,7 +60,7 @@ enum ProjectLanguage {
     Rust,
     C,
     Go,
-    #[value(name = "javascript", alias = "js")]
+    #[value(name = "javascript")]
     JavaScript,
     Python,
 }

@@ -263,7 +263,6 @@ enum Command {
     /// Print a shell completion script
     ///
     /// For example, add `source <(muster completion bash)` to ~/.bashrc.
-    #[command(alias = "completions")]
     Completion {
         /// The shell
         shell: clap_complete::Shell,
@@ -392,36 +391,6 @@ mod tests {
             .filter(|entry| entry.file_name() != "console")
         {
             visit(&entry.path().join("src"), &root);
-        }
-    }
-
-    #[test]
-    fn former_command_and_flag_names_parse_like_the_current_ones() {
-        for (line, former, current) in [
-            ("access _", "first", "bootstrap"),
-            ("access _ config", "rights", "permissions"),
-            ("access role _ readers ann", "give", "assign"),
-            ("access role _ readers ann", "take", "unassign"),
-            ("access role _ readers dev:*:* r", "allow", "grant"),
-            ("access role _ readers dev:*:* r", "deny", "revoke"),
-            ("access user _ ann", "appoint", "promote"),
-            ("access user _ ann", "dismiss", "demote"),
-            ("config _ a.yaml", "show", "get"),
-            ("service _ web", "get", "show"),
-            ("instance _ web 127.0.0.1:80", "get", "show"),
-            ("audit _ ann", "--by", "--actor"),
-            ("audit _ orders", "--about", "--target"),
-            ("config quota _ 5", "--most", "--max-count"),
-            ("config delete a.yaml _ beta", "--gray", "--beta"),
-            ("plugin run file _ /etc", "--folder", "--directory"),
-            ("plugin record file --out a.trace _ /etc", "--folder", "--directory"),
-            ("plugin fuzz TCP a.trace _ b.trace", "--keep", "--save-trace"),
-        ] {
-            let parse = |name| {
-                let line = format!("muster {}", line.replace('_', name));
-                format!("{:?}", invocation::parse(line.split(' ').map(Into::into)).unwrap())
-            };
-            assert_eq!(parse(former), parse(current));
         }
     }
 }

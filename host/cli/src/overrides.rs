@@ -6,16 +6,13 @@ pub(crate) const fn yes_or_no(flag: bool) -> &'static str {
     if flag { "yes" } else { "no" }
 }
 
-/// Returns a table row for each override. `overrides` is `None` if the node does not report them.
+/// Returns a table row for each override.
 pub(crate) fn rows(
     overrides: Option<&InstanceOverrides>,
     registered: Option<&InstanceValues>,
 ) -> Vec<Vec<String>> {
-    let lines = match (overrides, registered) {
-        (None, _) => vec!["unknown: the node runs an older release".to_owned()],
-        (Some(_), None) => Vec::new(),
-        (Some(overrides), Some(registered)) => describe(overrides, registered),
-    };
+    let values = overrides.zip(registered);
+    let lines = values.map(|(overrides, registered)| describe(overrides, registered)).unwrap_or_default();
     let names = std::iter::once("overrides").chain(std::iter::repeat(""));
     names.zip(lines).map(|(name, line)| vec![name.to_owned(), line]).collect()
 }

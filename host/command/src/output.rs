@@ -32,23 +32,20 @@ pub struct OutputArgs {
     /// Output format
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<OutputFormat>,
-    /// Same as --output json
-    #[arg(long, hide = true)]
-    json: bool,
 }
 
 impl OutputArgs {
     /// Returns whether neither JSON nor YAML was requested.
     pub fn is_table(self) -> bool {
-        !self.json && matches!(self.output, Some(OutputFormat::Table) | None)
+        matches!(self.output, Some(OutputFormat::Table) | None)
     }
 
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
     pub fn print(self, value: &Value) -> Result<bool, Failure> {
         match self.output {
-            _ if self.is_table() => return Ok(false),
-            Some(OutputFormat::Yaml) if !self.json => print_raw(&(yaml(value)? + "\n"))?,
-            _ => print_line(&format!("{value:#}")),
+            Some(OutputFormat::Table) | None => return Ok(false),
+            Some(OutputFormat::Yaml) => print_raw(&(yaml(value)? + "\n"))?,
+            Some(OutputFormat::Json) => print_line(&format!("{value:#}")),
         }
         Ok(true)
     }

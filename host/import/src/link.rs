@@ -21,8 +21,7 @@ impl LinkStart {
     pub(super) async fn new(arguments: &ImportArgs) -> Result<Option<Self>, Failure> {
         let server = &arguments.server;
         if !arguments.two_way {
-            // Older releases lack the route, and have no migrations.
-            if arguments.follow && matches!(migration::read(server).await, Ok(Some(_))) {
+            if arguments.follow && migration::read(server).await?.is_some() {
                 return Err(Failure::failed(
                     "a migration is in progress: add --two-way, or run `muster migration end`",
                 ));

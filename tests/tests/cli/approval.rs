@@ -45,18 +45,18 @@ fn a_change_and_its_rollback_are_proposed_shown_and_approved() {
         std::fs::write(&file, content).expect("written");
         muster(&ann, 1, &set, "--propose");
         let id = propose(&set);
-        muster(&bob, 0, "config release list -A", &id);
-        muster(&bob, 0, "config release show a -g G", &format!("+{content}"));
-        muster(&ann, 1, &format!("config release approve a {id} -g G"), "your own proposal");
-        muster(&bob, 0, &format!("config release approve a {id} -g G"), "Approved");
+        muster(&bob, 0, "config proposal list -A", &id);
+        muster(&bob, 0, "config proposal show a -g G", &format!("+{content}"));
+        muster(&ann, 1, &format!("config proposal approve a {id} -g G"), "your own proposal");
+        muster(&bob, 0, &format!("config proposal approve a {id} -g G"), "Approved");
         muster(&bob, 0, "config get a -g G", content);
     }
     let changes = ann.data("/nacos/v3/admin/muster/config/history?groupName=G&dataId=a");
     let rollback = format!("config rollback a {} -g G", changes["items"][0]["id"].as_str().expect("an id"));
     muster(&ann, 1, &rollback, "need approval");
     let id = propose(&rollback);
-    muster(&bob, 0, "config release show a -g G", "-pool: 2\n+pool: 1\n");
-    muster(&bob, 0, &format!("config release abort a {id} -g G --reason later"), "Ended");
+    muster(&bob, 0, "config proposal show a -g G", "-pool: 2\n+pool: 1\n");
+    muster(&bob, 0, &format!("config proposal reject a {id} -g G --reason later"), "Ended");
     muster(&ann, 0, "config proposal show a -g G", "rejected by bob");
     assert_eq!(
         muster(&ann, 0, &format!("config proposal show a {id} -g G --content"), "").trim_end(),
@@ -120,7 +120,7 @@ fn each_write_names_the_beta_release_that_stays() {
         .send("POST", "/nacos/v3/admin/muster/config?groupName=G&dataId=a&content=beta&betaIps=127.0.0.9")
         .data();
     let id = propose(&ann, "a", "new");
-    muster(&bob, 0, &format!("config release approve a {id} -g G"), "The beta release beta is in effect");
+    muster(&bob, 0, &format!("config proposal approve a {id} -g G"), "The beta release beta is in effect");
     let file = node.directory().join("a");
     std::fs::write(&file, "newer").expect("written");
     for line in [&format!("config set a -g G {}", file.display()), "config delete a -g G"] {

@@ -148,8 +148,6 @@ fn options_of_a_binding_are_validated_applied_shown_and_undone() {
     exits(&node, 0, "check undo");
     prints(&node, 0, "check list", "--readiness --protect-threshold 0.3 check bind\n");
     prints(&node, 0, "service show web", "--readiness --protect-threshold 0.3\n");
-    let older = node.send(&Request::new("GET", BINDINGS).header("User-Agent", "muster/0.6.0")).data();
-    assert_eq!(older[0]["check"], older[0]["previous"]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn config_detail(node: &Node) -> Value {
 /// Returns the id of the latest history entry.
 fn latest_history_id(node: &Node) -> String {
     let records: Value =
-        serde_json::from_str(&config_ok(node, &["history", "app.yaml", "--json"])).expect("JSON");
+        serde_json::from_str(&config_ok(node, &["history", "app.yaml", "-o", "json"])).expect("JSON");
     records[0]["id"].as_str().expect("a number").to_owned()
 }
 
@@ -131,11 +131,13 @@ fn a_deleted_configuration_is_found_and_restored_with_a_comment() {
     let id = deleted.split_whitespace().last().expect("an ID");
     config_ok(&node, &["rollback", "app.yaml", id, "--comment", "Still in use"]);
     assert_eq!(config_detail(&node), before);
-    assert_eq!(config_ok(&node, &["list", "--deleted", "--json"]).trim(), "[]");
+    assert_eq!(config_ok(&node, &["list", "--deleted", "-o", "json"]).trim(), "[]");
     let history = config_ok(&node, &["history", "app.yaml"]);
     let lines: Vec<_> = history.lines().collect();
     assert!(lines[1].ends_with("Still in use") && lines[3].ends_with("\u{6269}\u{5bb9}"), "{history}");
-    assert!(config_ok(&node, &["history", "app.yaml", "--json"]).contains(r#""comment": "Still in use""#));
+    assert!(
+        config_ok(&node, &["history", "app.yaml", "-o", "json"]).contains(r#""comment": "Still in use""#)
+    );
 }
 
 #[test]
@@ -192,13 +194,13 @@ fn long_lists_are_not_truncated() {
     }
     let list_json =
         |args: &[&str]| -> Vec<Value> { serde_json::from_str(&config_ok(&node, args)).expect("JSON") };
-    assert_eq!(list_json(&["list", "app-*", "--json"]).len(), count);
+    assert_eq!(list_json(&["list", "app-*", "-o", "json"]).len(), count);
     assert_eq!(
-        list_json(&["history", "busy", "--json"]).len(),
+        list_json(&["history", "busy", "-o", "json"]).len(),
         count,
         "history has more than one page of 500"
     );
-    let found = list_json(&["list", "app-*", "--containing", "19>", "--json"]);
+    let found = list_json(&["list", "app-*", "--containing", "19>", "-o", "json"]);
     let names: Vec<_> = found.iter().map(|item| item["dataId"].clone()).collect();
     assert_eq!(names, ["app-19", "app-119", "app-219", "app-319", "app-419", "app-519"]);
     // The request of the Python SDK's `get_configs`, which never fetches a second page.
@@ -300,8 +302,8 @@ fn blank_options_and_unknown_types_are_rejected() {
         (&["set", "app.yaml", path, "--for-labels= "], "must not be blank"),
         (&["set", "app.yaml", path, "--cas="], "must not be blank"),
         (&["set", "app.yaml", path, "--for-ips=127.0.0.7:8080"], "not a client's IP address"),
-        (&["delete", "app.yaml", "--gray="], "must not be blank"),
-        (&["delete", "app.yaml", "--gray=bta"], "has no beta release bta"),
+        (&["delete", "app.yaml", "--beta="], "must not be blank"),
+        (&["delete", "app.yaml", "--beta=bta"], "has no beta release bta"),
         (&["set", "app.yaml", path, "--type=ini"], "expected text, properties"),
     ] {
         let (succeeded, output) = config(&node, args);
@@ -352,11 +354,11 @@ fn quota_can_be_shown_and_set() {
     };
     let row = |args: [&str; 3]| Some(args.map(str::to_owned).to_vec());
     assert_eq!(quota(&["-n", "dev"]), row(["0", "any", "any"]));
-    assert_eq!(quota(&["-n", "dev", "--most", "0", "--max-size", "4"]), row(["0", "any", "4"]));
+    assert_eq!(quota(&["-n", "dev", "--max-count", "0", "--max-size", "4"]), row(["0", "any", "4"]));
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), "a: 22").expect("written");
     let path = file.path().to_str().expect("a path");
     let (succeeded, output) = config(&node, &["set", "app.yaml", path, "-n", "dev"]);
     assert!(!succeeded && output.contains("content of 5 bytes exceeds the quota of 4 bytes"), "{output}");
-    assert_eq!(quota(&["--most", "7"]), row(["0", "7", "any"]), "the cluster-wide quota");
+    assert_eq!(quota(&["--max-count", "7"]), row(["0", "7", "any"]), "the cluster-wide quota");
 }

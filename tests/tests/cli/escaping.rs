@@ -37,7 +37,7 @@ fn commands_escape_control_characters_but_piped_content_is_exact() {
     assert_harmless(&audit);
     assert!(audit.contains(r"a\u001b[2J\u009b\nforged"), "{audit}");
     assert_harmless(&muster(&node, &["explain", "subscriber", "s", "127.0.0.1", "--app", TEXT]));
-    let as_json = muster(&node, &["config", "get", "a", "--json"]);
+    let as_json = muster(&node, &["config", "get", "a", "-o", "json"]);
     assert_harmless(&as_json);
     assert_eq!(serde_json::from_str::<Value>(&as_json).expect("JSON")["content"], TEXT);
     assert_eq!(muster(&node, &["config", "get", "a"]).trim_end(), TEXT);

@@ -239,7 +239,7 @@ fn explain_shows_what_a_subscriber_receives() {
 
     let output = explain(&["instance", "orders", "10.0.0.7:3"]);
     assert!(output.contains("lists       not shown: disabled"), "{output}");
-    let output = explain(&["instance", "orders", "10.0.0.7:1", "--json"]);
+    let output = explain(&["instance", "orders", "10.0.0.7:1", "-o", "json"]);
     assert!(output.contains("\"effectiveHealthy\": true"), "{output}");
     let missing = node.get("/nacos/v3/admin/muster/explain/subscriber?serviceName=nobody&ip=10.0.0.1");
     assert_eq!(missing.status, 404);
@@ -288,7 +288,7 @@ fn a_recorded_probe_is_replayed_without_its_target() {
     );
     let (code, output) = muster(&["replay", "HTTP", file]);
     assert!(code == Some(0) && output.contains("the same build of HTTP matched the trace"), "{output}");
-    let (code, output) = muster(&["run", "HTTP", "--trace", file, "--json"]);
+    let (code, output) = muster(&["run", "HTTP", "--trace", file, "-o", "json"]);
     assert!(code == Some(0) && output.contains("\"outcome\": \"passed\""), "{output}");
     let text = std::fs::read_to_string(&trace).expect("a trace");
     std::fs::write(&trace, text.replace("/up", "/down")).expect("written");

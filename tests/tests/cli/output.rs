@@ -53,7 +53,6 @@ fn commands_print_json() {
     assert!(json(&node, 0, "access key add ci --allow node/*=r")["key"].is_string());
     assert_eq!(json(&node, 1, "access check key:ci write plugins/TCP")["allowed"], false);
     assert!(json(&node, 0, "access whoami")["administrator"].is_boolean());
-    assert_eq!(run(&node, "plugin filters --json"), run(&node, "plugin filters -o json"));
     assert!(run(&node, "status -o yaml").1.contains("well: true"));
 }
 

@@ -98,7 +98,7 @@ fn no_write_leaves_the_plain_text_or_its_md5_in_data_backups_events_or_logs() {
     publish(&node, "copy.yaml", &text(5), "").is(200, "true");
     config_ok(&node, &["delete", "copy.yaml"]);
     let history: Value =
-        serde_json::from_str(&config_ok(&node, &["history", "copy.yaml", "--json"])).expect("JSON");
+        serde_json::from_str(&config_ok(&node, &["history", "copy.yaml", "-o", "json"])).expect("JSON");
     config_ok(&node, &["rollback", "copy.yaml", history[0]["id"].as_str().expect("an id")]);
     assert_serves("copy.yaml", 5);
 
@@ -169,7 +169,7 @@ fn a_proposed_secret_is_encrypted_and_hidden_until_revealed() {
     bootstrap_admin(&node);
     let (ann, bob) = author_and_approver(&UserSession::admin(&node));
     let id = propose(&ann, "cipher-db", PLAIN);
-    let show = ["config", "release", "show", "cipher-db", "-g", "G"];
+    let show = ["config", "proposal", "show", "cipher-db", "-g", "G"];
     for format in [&[][..], &["-o", "json"]] {
         assert!(!muster_as(&node, &bob.token, &[&show[..], format].concat()).contains(PLAIN));
         assert!(muster_as(&node, &bob.token, &[&show[..], format, &["--reveal"]].concat()).contains(PLAIN));

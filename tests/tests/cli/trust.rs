@@ -223,7 +223,7 @@ fn inspect_shows_the_signer() {
     author.write("plugins/tcp.toml", format!("{MANIFEST}\n"));
     let output = author.run_ok(&["inspect", "plugins/tcp.wasm"]);
     assert!(output.contains("INVALID, does not match these files"), "{output}");
-    let output = author.run_ok(&["inspect", "plugins/tcp.wasm", "--json"]);
+    let output = author.run_ok(&["inspect", "plugins/tcp.wasm", "-o", "json"]);
     assert!(output.contains("\"good\": false"), "{output}");
     let output = author.run_ok(&["inspect", "TCP"]);
     assert!(output.contains("a bundled plugin"), "{output}");
@@ -255,7 +255,7 @@ fn diff_shows_increased_grants_and_limits() {
         output.contains("- limits.memory") && output.contains("requests no additional capabilities"),
         "{output}"
     );
-    let output = author.run_ok(&["diff", "old.wasm", "old.wasm", "--json"]);
+    let output = author.run_ok(&["diff", "old.wasm", "old.wasm", "-o", "json"]);
     assert!(output.contains("\"more\": false"), "{output}");
     // Compare the archived TCP plugin with the bundled one.
     let (code, output) = author.muster(&["diff", "TCP", "more.wasm"]);

@@ -79,7 +79,7 @@ fn every_write_path_refuses_content_that_violates_the_schema() {
 
     assert_fails(&node, &["set", "app.yaml", &write_file(&node, BAD)], FINDING);
     let history: Value =
-        serde_json::from_str(&config_ok(&node, &["history", "app.yaml", "--json"])).expect("JSON");
+        serde_json::from_str(&config_ok(&node, &["history", "app.yaml", "-o", "json"])).expect("JSON");
     assert_fails(&node, &["rollback", "app.yaml", history[0]["id"].as_str().expect("an id")], FINDING);
     let archive = write_archive(&node, &[("DEFAULT_GROUP/a.yaml", b"a: 1"), ("G/app.yaml", BAD.as_bytes())]);
     assert_fails(&node, &["import", &archive], &format!("{FINDING}. Nothing was imported"));

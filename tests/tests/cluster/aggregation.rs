@@ -278,7 +278,7 @@ fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
     node.get("/nacos/v2/core/loader/smartReloadCluster").is(200, "Fail");
     let reload = node.post("/nacos/v3/admin/core/loader/smartReloadCluster");
     reload.has(200, r#""code":30000"#).has(200, &address);
-    for arguments in [&["subscriber", &service, "127.0.0.1"][..], &["listener", "127.0.0.1", "--json"]] {
+    for arguments in [&["subscriber", &service, "127.0.0.1"][..], &["listener", "127.0.0.1", "-o", "json"]] {
         let (success, text) = muster_explain(node, arguments);
         assert!(!success && text.contains("is incomplete") && text.contains(&address), "{text}");
     }

@@ -31,7 +31,7 @@ fn raft_offline(data: &Path, command: &str, extra_args: &[&str]) -> (Option<i32>
 /// Returns the Raft status of a running node.
 fn status(node: &Node) -> Value {
     let (code, output) =
-        raft(&["status", "--json", "--server", &format!("http://127.0.0.1:{}", node.port())]);
+        raft(&["status", "-o", "json", "--server", &format!("http://127.0.0.1:{}", node.port())]);
     assert_eq!(code, Some(0), "{output}");
     serde_json::from_str(&output).expect("JSON")
 }
@@ -145,7 +145,7 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     std::fs::write(&file, &bytes).expect("written");
     let (code, output) = raft_offline(&node.data(), "doctor", &[]);
     assert!(code == Some(1) && output.contains("damaged") && output.contains("1 finding"), "{output}");
-    let (code, output) = raft_offline(&node.data(), "doctor", &["--json"]);
+    let (code, output) = raft_offline(&node.data(), "doctor", &["-o", "json"]);
     let seen: Value = serde_json::from_str(&output).expect("JSON");
     assert_eq!((code, &seen["findings"][0]["kind"]), (Some(1), &json!("damage")));
     assert!(std::fs::read(&file).expect("the data") == bytes, "it was written to");

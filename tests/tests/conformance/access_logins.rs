@@ -228,7 +228,7 @@ fn the_first_administrator_is_warned_of_earlier_keys_and_users() {
     node.post("/nacos/v3/admin/muster/access/key?name=planted-key&permissions=users/*%3Drw").data();
     node.post(format!("/nacos/v1/auth/users?username=planted-user&password={MARKER}")).json();
     eventually(DEADLINE, || ensure(node.data().join("first-administrator.token").exists(), || node.log()));
-    let output = muster(&node, &["access", "first"]);
+    let output = muster(&node, &["access", "bootstrap"]);
     assert!(
         ["is now the administrator", "planted-key", "planted-user"].iter().all(|text| output.contains(text)),
         "{output}"

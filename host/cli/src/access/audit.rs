@@ -16,10 +16,10 @@ pub(crate) struct AuditArgs {
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
     /// Show only entries of this user, of key:NAME, or of a person as `access logins` finds them
-    #[arg(long = "actor", alias = "by", value_name = "NAME")]
+    #[arg(long = "actor", value_name = "NAME")]
     by: Option<String>,
     /// Show only entries that contain this text, such as a service name
-    #[arg(long = "target", alias = "about", value_name = "TEXT")]
+    #[arg(long = "target", value_name = "TEXT")]
     about: Option<String>,
     /// Show health transitions and their causes instead of changes by users and plugins
     #[arg(long)]

@@ -32,7 +32,7 @@ pub(crate) enum Command {
         #[arg(long, default_value_t = 365)]
         days: u32,
         /// Write the key to this private file instead of printing it
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["output", "json"])]
+        #[arg(long, value_name = "FILE", conflicts_with = "output")]
         out: Option<PathBuf>,
         #[command(flatten)]
         output: OutputArgs,

@@ -31,7 +31,6 @@ pub(super) enum Command {
     /// Run this on a member's machine as the user that runs the node: it authenticates with a token file that
     /// only that user can read. From another machine, copy that file and pass it with --token-file. If
     /// there is an administrator, it changes nothing, and succeeds only if USER is one and has this password.
-    #[command(alias = "first")]
     Bootstrap(login::BootstrapArgs),
     /// Show the current principal and whether it is an administrator; for OIDC and LDAP also its
     /// groups and roles
@@ -57,7 +56,6 @@ pub(super) enum Command {
         server: NodeClient,
     },
     /// List all API requests with the permission that each requires
-    #[command(alias = "rights")]
     Permissions {
         /// Show only lines that contain this text, such as config
         text: Option<String>,

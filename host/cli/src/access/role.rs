@@ -24,20 +24,16 @@ pub(crate) enum Command {
     /// Assign a role to a user, creating the role if needed
     ///
     /// It prints the permissions that come with the role.
-    #[command(alias = "give")]
     Assign(RoleBindingArgs),
     /// Remove a role from a user; the role keeps its permissions
-    #[command(alias = "take")]
     Unassign(RoleBindingArgs),
     /// Grant a permission to a role
     ///
     /// Example: muster access role grant readers 'dev:*:*' r
-    #[command(alias = "allow")]
     Grant(PermissionArgs),
     /// Revoke a permission from a role
     ///
     /// It fails if another grant of the role still gives any of this access, and names that grant.
-    #[command(alias = "deny")]
     Revoke(PermissionArgs),
     /// Remove a role with its permissions and assignments
     Remove {

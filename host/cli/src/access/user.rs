@@ -29,10 +29,8 @@ pub(crate) enum Command {
     /// Set a user's password; a different one invalidates their tokens immediately
     Password(UserArgs),
     /// Make a user an administrator
-    #[command(alias = "appoint")]
     Promote(UserArgs),
     /// Remove a user's administrator privileges
-    #[command(alias = "dismiss")]
     Demote(UserArgs),
 }
 

@@ -26,9 +26,6 @@ pub(crate) struct ListenArgs {
     /// Output format; json prints one object per line, including the content
     #[arg(long, short, value_enum, value_name = "FORMAT", default_value = "table")]
     output: WatchFormat,
-    /// Same as --output json
-    #[arg(long, hide = true)]
-    json: bool,
 }
 
 /// Delay before retrying a failed request.
@@ -74,7 +71,7 @@ fn report(listen: &ListenArgs, state: &QueriedConfig) -> Result<(), Failure> {
         write_file(file, &state.content)?;
     }
     let QueriedConfig { md5, content, last_modified: modified } = state;
-    if listen.json || matches!(listen.output, WatchFormat::Json) {
+    if matches!(listen.output, WatchFormat::Json) {
         print_line(
             &json!({"name": listen.config.name, "md5": md5, "modified": modified, "text": content})
                 .to_string(),

@@ -57,7 +57,7 @@ pub(super) enum Command {
         #[command(flatten)]
         config: ConfigKeyArgs,
         /// Delete only the beta release with this name; `muster explain config` lists them
-        #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = content::non_blank)]
+        #[arg(long = "beta", value_name = "VERSION", value_parser = content::non_blank)]
         gray: Option<String>,
         /// Propose the deletion for approval, with this note
         #[arg(long, value_name = "NOTE", conflicts_with = "gray")]
@@ -109,7 +109,7 @@ pub(super) enum Command {
         publish: write::PublishArgs,
     },
     /// List, show, approve, reject and revert proposed changes
-    #[command(subcommand, alias = "release")]
+    #[command(subcommand)]
     Proposal(proposal::ProposalCommand),
     /// Export configurations to a Nacos-compatible zip archive
     Export(archive::ConfigExportArgs),

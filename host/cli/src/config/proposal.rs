@@ -50,7 +50,7 @@ pub(crate) enum ProposalCommand {
     /// Approve a proposal, which applies all of its edits
     Approve(DecisionArgs),
     /// Reject a proposal, or withdraw your own
-    #[command(alias = "abort", visible_alias = "withdraw")]
+    #[command(visible_alias = "withdraw")]
     Reject(DecisionArgs),
     /// Undo all edits of an approved proposal atomically, unless one of its versions has changed since
     Revert(RevertArgs),
@@ -227,7 +227,7 @@ async fn show(config: &ConfigKeyArgs, request: &GetRelease, output: OutputArgs) 
         }
     }
     let Some(review) = &found.data.review else {
-        // An older node has one content, and does not check it.
+        // The node omits the review unless the request asks for the whole proposal.
         let old = found.data.formal_content.as_deref();
         let new = found.data.content.as_deref();
         return new.map_or(Ok(()), |new| print_difference("now", old.unwrap_or_default(), new, is_hidden));

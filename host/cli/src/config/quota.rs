@@ -11,7 +11,7 @@ pub(crate) struct QuotaArgs {
     #[command(flatten)]
     pub(super) scope: ScopeArgs,
     /// Maximum number of configurations; 0 means unlimited
-    #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
+    #[arg(long = "max-count", value_name = "COUNT")]
     most: Option<u64>,
     /// Maximum content size in bytes; 0 means 10 MiB
     #[arg(long, value_name = "BYTES")]

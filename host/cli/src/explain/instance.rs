@@ -245,7 +245,6 @@ mod tests {
         for line in [
             "instance    10.0.0.5:3306 of cluster DEFAULT",
             "health      unhealthy; clients still get it, because too few instances are healthy (protection threshold)",
-            "overrides   unknown: the node runs an older release",
             "protection  reached, all are shown as healthy: 1 of 3 count as healthy, threshold 0.50 (nacos)",
             "checked     by TCP, every 1.0 s",
             "verdicts    passed tcp.connected once, 1.0 s ago",

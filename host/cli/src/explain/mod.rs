@@ -102,7 +102,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 let request =
                     ExplainInstance { service: client.service(), ip, port, aggregation: None, refresh: None };
                 let shown = show(client.server, &request, output, instance::as_text).await;
-                exit_code(&shown.map_err(about(&client))?.missing_members, 0)
+                exit_code(&shown.map_err(about(&client))?.missing_members)
             }
             Command::Subscriber { service, ip, app, agent, clusters, healthy_only, output } => {
                 let client = service.client().await?;
@@ -113,20 +113,20 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 if !shown.as_ref().is_ok_and(|list| list.selection.known > 0) {
                     subscriber::warn_of_namesakes(&client).await;
                 }
-                exit_code(&shown.map_err(about(&client))?.missing_members, 0)
+                exit_code(&shown.map_err(about(&client))?.missing_members)
             }
             Command::Config { config: mut key, ip, tag, labels, output } => {
                 key.scope.namespace = key.scope.namespace_id().await?;
                 let request = ExplainConfig { config: key.params(), ip, tag, labels, aggregation: None };
                 let data =
                     show(&key.scope.server, &request, output, |data| config::as_text(data, now())).await?;
-                exit_code(&data.missing_members, data.silent_members)
+                exit_code(&data.missing_members)
             }
             Command::Listener { ip, server, output } => {
                 let request = ExplainListener { ip, aggregation: None };
                 let data =
                     show(&server, &request, output, |data| config::listener_as_text(data, now())).await?;
-                exit_code(&data.missing_members, data.silent_members)
+                exit_code(&data.missing_members)
             }
         }
     })
@@ -153,9 +153,8 @@ fn about(client: &ServiceClient<'_>) -> impl FnOnce(Failure) -> Failure {
 }
 
 /// Fails if a member's data is missing from the explanation.
-/// Older nodes only count such members, as `silent`.
-fn exit_code(missing: &[MissingMember], silent: usize) -> Result<u8, Failure> {
-    if missing.is_empty() && silent == 0 {
+fn exit_code(missing: &[MissingMember]) -> Result<u8, Failure> {
+    if missing.is_empty() {
         return Ok(exit::OK);
     }
     let members: String =

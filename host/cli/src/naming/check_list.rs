@@ -82,12 +82,7 @@ async fn service_checks(
     let scope = BindingScope::of_namespace(namespace.as_deref().unwrap_or(ANY)).clusters();
     let namespace_id = namespace.filter(|id| !id.contains('*'));
     let request = ListServiceSummaries { namespace_id, checks: true, ..ListServiceSummaries::default() };
-    let mut checks = server.call(&request).await?.data.checks.ok_or_else(|| {
-        Failure::failed(
-            "the node runs an older release, which cannot list the checks of services; see \
-             `muster service show`",
-        )
-    })?;
+    let mut checks = server.call(&request).await?.data.checks.unwrap_or_default();
     checks.retain(|one| scope.covers_service(&one.service.0));
     Ok(checks)
 }

@@ -139,10 +139,6 @@ pub(super) async fn run(
         let test = client.test_check(instance, check, true).await?;
         match test.errors.first() {
             Some(error) => Err(Failure::failed(&error.message)),
-            None if test.changes.is_none() => Err(Failure::failed(
-                "the node runs an older release, which cannot compare checks; pass an upgraded member with \
-                 --server",
-            )),
             None => Ok((instance.address(), test)),
         }
     });

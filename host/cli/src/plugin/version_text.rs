@@ -101,7 +101,7 @@ fn rollout_lines(rollout: &Rollout, name: &str) -> Vec<String> {
     lines
 }
 
-pub(super) fn rollback_reason(failed: &PluginRollback) -> String {
+fn rollback_reason(failed: &PluginRollback) -> String {
     let example = failed.example.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
     format!("rolled back in {}: {}{example}", failed.stage, failed.message)
 }
@@ -118,9 +118,9 @@ pub(super) fn as_text(plugin: &PluginVersions) -> String {
         let number = version.version.clone().unwrap_or_default();
         let (label, summary) = match (version.state, version.calls) {
             (State::Failed | State::Withdrawn, _) => {
-                // Older nodes report no history, and only the latest failure.
-                let failed = version.failed.as_ref().or(plugin.failed.as_ref());
-                ("rolled back".into(), failed.filter(|_| history.is_empty()).map_or(number, rollback_reason))
+                // The history ends with the reason.
+                let failed = version.failed.as_ref().filter(|_| history.is_empty());
+                ("rolled back".into(), failed.map_or(number, rollback_reason))
             }
             (state, None) => (state.to_string(), number),
             (state, Some(0)) => (state.to_string(), format!("{number}, no calls yet")),
@@ -235,17 +235,19 @@ mod tests {
         let data = PluginVersions {
             has_previous: true,
             rollout: Some(rollout),
-            failed: rollback("canary", "trapped in 1 of 3 calls", Some("PING: trapped: oh")),
             ..plugin(vec![
                 called(State::Active, "abcd"),
                 called(State::Shadow, "0123"),
-                called(State::Failed, "9876"),
+                PluginVersion {
+                    failed: rollback("shadow", "trapped in 1 of 3 calls", Some("PING: trapped: oh")),
+                    ..called(State::Failed, "9876")
+                },
             ])
         };
         let expected = "health-check PING\n  \
             active       abcdabcdabcd  1.2.0, 7 calls, 2 faults, median 0.09 ms, p99 0.90 ms, CPU 3 ms, memory 2.0 MiB\n  \
             shadow       012301230123  1.2.0, 7 calls, 2 faults, median 0.09 ms, p99 0.90 ms, CPU 3 ms, memory 2.0 MiB\n  \
-            rolled back  987698769876  rolled back in canary: trapped in 1 of 3 calls (PING: trapped: oh)\n  \
+            rolled back  987698769876  rolled back in shadow: trapped in 1 of 3 calls (PING: trapped: oh)\n  \
             previous     bundled\n  \
             rollout      shadow: waiting for 50 comparisons (3 so far)\n      \
             0 of 3 compared results differ\n      \

@@ -8,7 +8,7 @@ use super::confirmation::{
     confirm, have_installed, have_one_version, in_use_now, read_members, rollback_summary, withdrawn,
 };
 use super::version_text::{
-    all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
+    all_as_text, as_text, decision_lines, history_lines, members_as_text, waiting_for,
 };
 use crate::output::OutputArgs;
 use muster_api::Route;
@@ -238,13 +238,7 @@ async fn wait_for_rollout(
         match installed.map(|version| version.state) {
             None if plugin.obstacle.is_some() => {}
             Some(State::Active | State::Quarantined) => return Ok(exit::OK),
-            Some(State::Failed | State::Withdrawn) => {
-                // Older nodes report no history.
-                if let Some(failed) = plugin.failed.as_ref().filter(|_| printed.is_empty()) {
-                    print_line(&format!("{name}: {}", rollback_reason(failed)));
-                }
-                return Ok(exit::FAILED);
-            }
+            Some(State::Failed | State::Withdrawn) => return Ok(exit::FAILED),
             Some(State::Paused) if paused_polls == POLLS_AFTER_PAUSE => {
                 let kind = if plugins.len() > 1 { format!(" --kind {kind}") } else { String::new() };
                 let arguments = format!("{name}{kind} --server {}", server.url);

@@ -10,7 +10,7 @@ use crate::http::router::Table;
 use http::StatusCode;
 use muster_api::naming::{
     BindCheck, BindingComparison, CheckBinding, CheckDefinition, CompareCheckBinding, ListCheckBindings,
-    PlannedChecks, UnbindCheck, UndoCheckBinding, decimal,
+    PlannedChecks, UnbindCheck, UndoCheckBinding,
 };
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
@@ -49,12 +49,8 @@ fn resource(scope: &BindingScope) -> ResourceRef<'_> {
 
 fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
     let writable = call.principal.allows(Action::Write, &resource(&stored.scope));
-    // That CLI rejects a definition with further keys, and lists the bindings in each `muster check`.
-    let knows_options = !call.agent().starts_with("muster/0.6.");
     let redacted = |check: &BoundCheck| CheckDefinition {
         health_checker: checker::view_for(&call.app.plugins, &check.settings.checker, writable),
-        readiness: (check.readiness && knows_options).then_some(true),
-        protect_threshold: check.protect_threshold.filter(|_| knows_options).map(decimal),
         ..check.into()
     };
     CheckBinding {
