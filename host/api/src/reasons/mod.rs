@@ -41,8 +41,6 @@ pub enum ErrorReason {
     LeaderOverloaded,
     /// A disk has too little space. Nothing was written.
     DiskFull,
-    /// The option needs this release on all members. Only release 0.7.0 sends it.
-    UpgradeRequired { option: String, release: String },
 
     /// A required parameter is missing or blank.
     ParameterMissing { parameter: String },

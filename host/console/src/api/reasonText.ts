@@ -69,7 +69,6 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
   'outcome-unknown': ['集群未及时确认，修改可能已生效，也可能没有。请先核对再重试。'],
   'leader-overloaded': ['集群繁忙，未做任何修改，请稍后重试。'],
   'disk-full': ['节点的磁盘空间不足，无法保存。'],
-  'upgrade-required': [({ option, release }) => `${option} 要求所有节点运行 ${release}。请关闭此项，或先完成升级。`],
 
   'parameter-missing': [
     ({ parameter }) => `缺少必填项 ${parameter}。`,

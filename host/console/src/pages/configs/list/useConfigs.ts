@@ -32,12 +32,11 @@ export function useConfigs(namespaceId: string | undefined, term: string, filter
   const found = needsNode && q === term ? search.data : undefined;
   const rows = useMemo(() => {
     const matches = matcher(term);
-    const byName = (all.data?.items ?? []).filter((row) =>
-      matches(row.dataId, row.groupName, row.appName, row.description, ...(row.tags ?? [])),
+    const byName = (all.data?.items ?? []).filter(
+      (row) =>
+        passes(row, filters) && matches(row.dataId, row.groupName, row.appName, row.description, ...(row.tags ?? [])),
     );
-    // An older member ignores the exact filters.
-    const passing = [...byName, ...(found?.items ?? [])].filter((row) => passes(row, filters));
-    return found ? [...new Map(passing.map((row) => [row.id, row])).values()] : passing;
+    return found ? [...new Map([...byName, ...found.items].map((row) => [row.id, row])).values()] : byName;
   }, [all.data, found, term, filters]);
   const searchError = needsNode ? search.error : null;
   return {

@@ -75,8 +75,7 @@ function Results({ tests, total }: { tests: Test[]; total: number }): JSX.Elemen
     <div role="status" class="stack check-results">
       <CheckWarnings warnings={warnings} />
       <p>
-        {tests.some(({ changes }) => changes == null) ? t.notCompared : t.changes(changed.length, tests.length)}{' '}
-        {total > tests.length && t.notProbed(total - tests.length)}
+        {t.changes(changed.length, tests.length)} {total > tests.length && t.notProbed(total - tests.length)}
       </p>
       {[...changed, ...unchanged].map(({ address, changes, current, result }) => (
         <div key={address}>

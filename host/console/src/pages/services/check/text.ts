@@ -58,10 +58,6 @@ export const t = {
     (changed: number, probed: number) => `${changed} of ${probed} verdicts would change.`,
     (changed, probed) => `${probed} 个检查结果中有 ${changed} 个会改变。`,
   ),
-  notCompared: tr(
-    'This member runs an older release, and does not compare the verdicts.',
-    '此节点的版本较旧，无法比较检查结果。',
-  ),
   notProbed: tr(
     (count: number) => `${count} more instances were not probed.`,
     (count) => `另有 ${count} 个实例未检查。`,
