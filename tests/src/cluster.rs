@@ -105,7 +105,7 @@ impl Cluster {
     #[track_caller]
     pub fn start_first_of(count: usize) -> Self {
         let mut cluster = Self::prepare(count, true);
-        cluster.configs[0] = cluster.configs[0].clone().set("cluster", "expect", "1");
+        cluster.configs[0] = cluster.configs[0].clone().set("cluster", "bootstrap-expect", "1");
         cluster.start_and_wait(1)
     }
 

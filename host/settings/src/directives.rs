@@ -13,95 +13,13 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
-/// The log targets of releases up to 0.4.0 whose modules have moved, and the paths that replace them.
-/// Rows are applied in order, each to the result of those above it.
-///
-/// The table is frozen. Module paths are no longer an interface: a directive for one that has moved since is
-/// accepted, and selects nothing.
-#[rustfmt::skip]
-const MOVED: &[(&str, &[&str])] = &[
-    ("muster::cli", &["muster_cli"]),
-    ("muster::cluster", &["muster_cluster"]),
-    ("muster::configs", &["muster_config"]),
-    ("muster::filters", &["muster_registry::filters"]),
-    ("muster::grants", &["muster_rollout::grants"]),
+/// The documented log targets that stand for modules of several crates, with those modules.
+const MODULE_GROUPS: [(&str, &[&str]); 2] = [
     ("muster::grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
-    ("muster::http",
-        &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
-    ("muster::lists", &["muster_registry::lists"]),
-    ("muster::lookup", &["muster_registry::lookup"]),
-    ("muster::naming", &["muster_registry::naming"]),
-    ("muster::node", &["muster_server::node"]),
-    ("muster::opinions", &["muster_registry::opinions"]),
-    ("muster::overview", &["muster_server::overview"]),
-    ("muster::plugins", &["muster_registry::plugins"]),
-    ("muster::probe", &["muster_registry::probe"]),
-    ("muster::remembered", &["muster_registry::remembered"]),
-    ("muster::rollout", &["muster_registry::rollout"]),
-    ("muster::secrets", &["muster_registry::secrets"]),
-    ("muster::settings", &["muster_settings"]),
-    ("muster::ship", &["muster_trust::ship"]),
-    ("muster::trust", &["muster_trust"]),
-    ("muster::udp", &["muster_registry::udp"]),
-    ("muster::wire", &["muster_registry::wire"]),
-    ("muster_server::cli", &["muster_cli"]),
-    ("muster_raft::conduct", &["muster_raft::consensus::member_state"]),
-    ("muster_raft::copies", &["muster_raft::storage::snapshot_files"]),
-    ("muster_raft::corruption", &["muster_raft::storage::corruption_marker"]),
-    ("muster_raft::db", &["muster_raft::storage::db"]),
-    ("muster_raft::elections", &["muster_raft::consensus::elections"]),
-    ("muster_raft::feed", &["muster_raft::state::change_feed"]),
-    ("muster_raft::file", &["muster_raft::storage::file"]),
-    ("muster_raft::storage::file::unfinished", &["muster_raft::storage::file::incomplete"]),
-    ("muster_raft::install_space", &["muster_raft::space::snapshot_space"]),
-    ("muster_raft::late", &["muster_raft::storage::write_back"]),
-    ("muster_raft::migrate", &["muster_raft::storage::migrate"]),
-    ("muster_raft::peers", &["muster_raft::store::peer_requests"]),
-    ("muster_raft::quarantine", &["muster_raft::state::quarantine"]),
-    ("muster_raft::recover", &["muster_raft::state::recovery"]),
-    ("muster_raft::room", &["muster_raft::space::free_space"]),
-    ("muster_raft::shrink", &["muster_raft::storage::shrink"]),
-    ("muster_raft::snapshot", &["muster_raft::storage::snapshot"]),
-    ("muster_raft::state_machine", &["muster_raft::consensus::state_machine"]),
-    ("muster_raft::store::abandoned", &["muster_raft::store::abandoned_uploads"]),
-    ("muster_raft::transfer_log", &["muster_raft::consensus::snapshot_progress"]),
-    ("muster_wasm::cache", &["muster_wasm::runtime::code_cache"]),
-    ("muster_wasm::call", &["muster_wasm::runtime::call"]),
-    ("muster_wasm::health_check", &["muster_wasm::kinds::health_check"]),
-    ("muster_wasm::loader", &["muster_wasm::runtime::loader"]),
-    ("muster_wasm::plugin", &["muster_wasm::runtime::plugin"]),
-    ("muster_wasm::state", &["muster_wasm::sandbox::guest_state"]),
-    ("muster_registry::rollout", &["muster_rollout"]),
-    ("muster_registry::plugins", &["muster_rollout::plugins"]),
-    ("muster_registry::secrets", &["muster_settings::plugin_secrets"]),
-    ("muster_rollout::commands", &["muster_rollout::task::commands"]),
-    ("muster_rollout::together", &["muster_rollout::task::cluster"]),
-    ("muster_rollout::plugin", &["muster_rollout::preparation"]),
-    ("muster_rollout::story", &["muster_rollout::history"]),
-    ("muster_core::naming::remembered", &["muster_core::naming::last_known"]),
-    ("muster_protocols::grpc::life", &["muster_protocols::grpc::liveness"]),
-    ("muster_protocols::http::front", &["muster_protocols::http::frontend"]),
-    ("muster_registry::filters::bound", &["muster_registry::filters::binder"]),
-    ("muster_lookup::maker", &["muster_lookup::factory"]),
-    ("muster_base::logs", &["muster_base::log_dedup"]),
-    ("muster_access::known", &["muster_access::accounts"]),
-    ("muster_registry::remembered", &["muster_registry::last_known"]),
-    ("muster_protocols::grpc::loader", &["muster_protocols::grpc::rebalance"]),
-    ("muster_server::node::parts", &["muster_server::node::setup"]),
-    ("muster_cluster::subject", &["muster_cluster::request_handlers"]),
-    ("muster_access::guard", &["muster_access::authenticator"]),
-    ("muster_server::overview", &["muster_server::status"]),
-    ("muster_raft::store::lag", &["muster_server::node::fitness"]),
-    ("muster_cli::local_node", &["muster_command::local_node"]),
-    ("muster_cli::signals", &["muster_command::signals"]),
-    ("muster_trust::ship", &["muster_authoring::oci"]),
-    ("muster_registry::dns", &["muster_dns"]),
-    ("muster_registry::lookup", &["muster_lookup"]),
-    ("muster_registry::grants", &["muster_rollout::grants"]),
-    ("muster_registry::http::v3::grants", &["muster_rollout::http::grants"]),
-    ("muster_base::incident", &["muster_protocols::incident"]),
-    ("muster_base::log_dedup", &["muster_server::log_dedup"]),
-    ("muster_base::plugin_failures", &["muster_rollout::plugin_failures"]),
+    (
+        "muster::http",
+        &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"],
+    ),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.
@@ -116,7 +34,7 @@ impl FromSetting for LogDirectives {
         let text = node.text().ok_or_else(|| expected(String::new()))?;
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let parts: Vec<String> = parts.map(directive).collect::<Result<_, _>>().map_err(expected)?;
-        let all = expand(&parts, MOVED).join(",");
+        let all = parts.into_iter().map(expand).collect::<Vec<_>>().join(",");
         if all.is_empty() || EnvFilter::try_new(&all).is_err() {
             return Err(expected(String::new()));
         }
@@ -140,41 +58,15 @@ fn directive(part: &str) -> Result<String, String> {
     Ok(target.map_or_else(|| level.to_owned(), |target| format!("{target}={level}")))
 }
 
-/// Rewrites `directives` to the current module paths.
-fn expand(directives: &[String], moved: &[(&str, &[&str])]) -> Vec<String> {
-    let mut all = directives.to_vec();
-    for (old, new) in moved {
-        let mut inherited = Vec::new();
-        let mut named = Vec::new();
-        for directive in all {
-            let target = target_of(&directive);
-            if is_within(target, old) {
-                named.extend(new.iter().map(|new| format!("{new}{}", &directive[old.len()..])));
-                continue;
-            }
-            if is_within(old, target) {
-                // The module has left the selected parent. The log's parser matches targets by plain prefix.
-                let outside = new.iter().filter(|new| !new.starts_with(target));
-                inherited.extend(
-                    outside.map(|new| (target.len(), format!("{new}{}", &directive[target.len()..]))),
-                );
-            }
-            named.push(directive);
+/// Replaces a directive for one of [`MODULE_GROUPS`] with one for each of its modules.
+fn expand(directive: String) -> String {
+    let (target, rest) = directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len()));
+    match MODULE_GROUPS.iter().find(|(group, _)| *group == target) {
+        Some((_, modules)) => {
+            modules.iter().map(|module| format!("{module}{rest}")).collect::<Vec<_>>().join(",")
         }
-        // The later of two directives for one target wins, so the more specific one must come last.
-        inherited.sort_by_key(|(specificity, _)| *specificity);
-        all = inherited.into_iter().map(|(_, directive)| directive).chain(named).collect();
+        None => directive,
     }
-    all
-}
-
-fn target_of(directive: &str) -> &str {
-    directive.split(['[', '=']).next().unwrap_or_default()
-}
-
-/// Returns whether `path` is `module` or one of its descendants.
-fn is_within(path: &str, module: &str) -> bool {
-    path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
 fn level(word: &str) -> Option<&'static str> {
@@ -207,40 +99,13 @@ mod tests {
     }
 
     #[test]
-    fn legacy_targets_map_to_current_ones() {
-        assert_eq!(read("muster::naming::effects=debug").unwrap(), "muster_registry::naming::effects=debug");
-        let http = read("muster::http=debug").unwrap();
-        assert!(
-            http.contains("muster_protocols::http=debug") && http.contains("muster_server::http=debug"),
-            "{http}"
+    fn a_group_selects_each_of_its_modules() {
+        assert_eq!(
+            read("info,muster::grpc[request]=debug,muster::audit=off").unwrap(),
+            "info,muster_protocols::grpc[request]=debug,muster_registry::grpc[request]=debug,\
+             muster_config::grpc[request]=debug,muster::audit=off"
         );
-        assert_eq!(read("muster::node=debug,muster=info").unwrap(), "muster_server::node=debug,muster=info");
-    }
-
-    #[test]
-    fn moved_modules_keep_their_log_targets() {
-        assert_eq!(read("muster_raft::late=debug").unwrap(), "muster_raft::storage::write_back=debug");
-        assert_eq!(read("muster_raft::db::open=warn").unwrap(), "muster_raft::storage::db::open=warn");
-        assert_eq!(read("muster::rollout=debug").unwrap(), "muster_rollout=debug");
-        assert!(read("muster_registry=debug").unwrap().contains("muster_rollout=debug"));
-        assert_eq!(read("muster::lookup=debug").unwrap(), "muster_lookup=debug");
-        assert_eq!(read("muster_config=debug").unwrap(), "muster_config=debug");
-    }
-
-    #[test]
-    fn moves_are_chained_and_parents_keep_their_former_children() {
-        let moved: &[(&str, &[&str])] = &[("a::b::c", &["x"]), ("x::d", &["x::e", "y"])];
-        for (text, expected) in [
-            ("a::b::c::d::f=debug", "x::e::f=debug,y::f=debug"),
-            ("a::b::c::d[span]", "x::e[span],y[span]"),
-            ("a::b::cc=debug", "a::b::cc=debug"),
-            ("a::b::c=debug", "y=debug,x=debug"),
-            ("a::b::c=debug,a=warn", "y=warn,y=debug,x=warn,x=debug,a=warn"),
-            ("a::b=debug,a=warn", "y=warn,y=debug,x=warn,x=debug,a::b=debug,a=warn"),
-        ] {
-            let directives: Vec<_> = text.split(',').map(str::to_owned).collect();
-            assert_eq!(expand(&directives, moved).join(","), expected, "{text}");
-        }
+        assert!(read("muster::http=debug").unwrap().contains("muster_protocols::http=debug"));
     }
 
     #[test]

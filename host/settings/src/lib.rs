@@ -26,7 +26,6 @@ mod plugins;
 mod providers;
 mod reader;
 mod reload;
-mod renamed;
 mod scope;
 mod secrets;
 mod shared;
@@ -277,9 +276,7 @@ impl Settings {
         settings.resolve_paths(directory.unwrap_or_else(|| Path::new(".")));
         settings.split_member_file();
         settings.file = Some(path.to_owned());
-        if let Ok(mut table) = tree::parse(&text) {
-            // Its problems were reported above.
-            renamed::normalize(&mut table);
+        if let Ok(table) = tree::parse(&text) {
             settings.written = WrittenValues::new(&table);
         }
         Ok(settings)
@@ -318,7 +315,6 @@ impl Settings {
         };
         let variables: Vec<(String, String)> = variables.into_iter().collect();
         diagnostics.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
-        diagnostics.problems.borrow_mut().extend(renamed::normalize(&mut table));
         let (problems, hints) = container::apply(&mut table, &variables, &container::Machine::LOCAL);
         diagnostics.problems.borrow_mut().extend(problems);
         let mut root = SectionReader::root(table, diagnostics);

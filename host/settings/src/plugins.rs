@@ -175,10 +175,6 @@ impl FromSetting for Vec<HostRule> {
 /// `[plugins.rollout]`.
 fn rollout(section: &mut SectionReader<'_>) -> RolloutLimits {
     let default = RolloutLimits::default();
-    // The canary stage of earlier releases is gone, but their files still start.
-    share(section, "canary-share", 0);
-    section.get("canary-runs", 0_u64);
-    time(section, "canary-time", Millis(0));
     RolloutLimits {
         shadow_share: share(section, "shadow-share", default.shadow_share),
         shadow_runs: section.get("shadow-runs", default.shadow_runs),

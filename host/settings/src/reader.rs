@@ -270,7 +270,11 @@ impl<'a> SectionReader<'a> {
         }
         let message = match nearest(key, &self.known_keys) {
             Some(suggestion) => format!("unknown key; did you mean {}?", self.key(suggestion)),
-            None => format!("unknown key; {} has: {}", self.name(), self.known_keys.join(", ")),
+            None => format!(
+                "unknown key; {} has: {}. Use one of these, or remove the key",
+                self.name(),
+                self.known_keys.join(", ")
+            ),
         };
         self.diagnostics.problem(Some(entry.location.clone()), path, message);
     }

@@ -163,7 +163,10 @@ fn errors_name_line_key_and_fix() {
     let table = [
         ("[http]\nbnd = \"x\"", "m.toml:2: http.bnd: unknown key; did you mean http.bind?"),
         ("[htpp]\nbind = \"x\"", "m.toml:1: htpp: unknown key; did you mean http?"),
-        ("[raft]\nvoters = 3", "m.toml:2: raft.voters: unknown key; [raft] has: snapshot-after"),
+        (
+            "[raft]\nvoters = 3",
+            "m.toml:2: raft.voters: unknown key; [raft] has: snapshot-after. Use one of these, or remove the key",
+        ),
         (
             "[http]\n\nbind = \"localhost:8848\"",
             "m.toml:3: http.bind: must be an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\", is the string \"localhost:8848\"",

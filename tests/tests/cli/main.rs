@@ -92,6 +92,7 @@ fn invalid_settings_errors_name_the_key() {
         ),
         ("[http]\nbind = \"127.0.0.1:65000\"\n", "http.bind: port 65000 plus 1000 is out of range"),
         ("[log]\nlevel = \"wran\"\n", "did you mean \"warn\"?"),
+        ("[plugins.rollout]\ncanary-runs = 50\n", "plugins.rollout.canary-runs: unknown key"),
         ("[log]\nlevel = \"muster::http\"\n", "write \"muster::http=debug\""),
     ] {
         let (succeeded, output) = check_config(text);

@@ -179,7 +179,7 @@ fn a_returning_member_does_not_reinstall_a_rolled_back_file() {
 #[test]
 fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     let (config, address) = member_config();
-    let (config, directory) = with_directory(config.set("cluster", "expect", "1"));
+    let (config, directory) = with_directory(config.set("cluster", "bootstrap-expect", "1"));
     let list = directory.path().join("cluster.conf");
     std::fs::write(&list, address).expect("written");
     let from_file = config.clone().text("lookup", "type", "file");

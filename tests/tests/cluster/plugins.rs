@@ -40,10 +40,7 @@ pub(crate) fn short_stages(mut config: Config) -> Config {
     {
         config = config.text("health", key, value);
     }
-    // The settings of the former canary stage are still accepted.
-    for (key, value) in [("shadow-runs", "5"), ("canary-runs", "5"), ("canary-share", "1.0")] {
-        config = config.set("plugins.rollout", key, value);
-    }
+    config = config.set("plugins.rollout", "shadow-runs", "5");
     for (key, value) in
         [("shadow-time", "200ms"), ("stall-timeout", "2s"), ("probation", "1s"), ("latency-tolerance", "10s")]
     {
