@@ -6,7 +6,6 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: muster
     # Omits deprecated metric names.
-    params: {former: ["false"]}
     scheme: https
     tls_config: {ca_file: ca.pem}
     authorization: {credentials_file: ../secrets/prometheus.key}

@@ -5,7 +5,6 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: muster
     # Omits deprecated metric names.
-    params: {former: ["false"]}
     # For Nacos's dashboards and alerts, in addition to Muster's own:
     # metrics_path: /nacos/actuator/prometheus
     # With logins:

@@ -61,8 +61,8 @@ fn subscriber_reconnecting_before_providers_gets_the_last_known_list() {
     assert_eq!(last_known_count(&node), 0);
     assert!(node.metric("muster_held_empty_pushes_total") < 0.1);
     assert!(node.metric("muster_grpc_pushes_acknowledged_total") >= 1.0);
-    assert!(node.metric("muster_grpc_push_latency_ms_bucket{le=\"+Inf\"}") >= 1.0);
-    assert!(node.metric("muster_grpc_push_latency_ms_sum") >= 400.0);
+    assert!(node.metric("muster_grpc_push_latency_seconds_bucket{le=\"+Inf\"}") >= 1.0);
+    assert!(node.metric("muster_grpc_push_latency_seconds_sum") >= 0.4);
     // The instance is registered again, so it is removed with its connection once that has lasted 10 s.
     // Until then the list is the same, so nothing is pushed.
     never(secs(10.5), || ensure(watcher.received().is_empty(), || format!("{:?}", watcher.received())));

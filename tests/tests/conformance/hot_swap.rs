@@ -407,7 +407,7 @@ fn quarantined_plugin_is_not_called_and_health_is_unchanged() {
     let metric = |name: &str, extra: &str| metric(&node, name, "active", extra);
     assert_eq!(metric("quarantined", ""), 1.0);
     assert!(metric("verdicts_total", ",outcome=\"passed\"") >= f64::from(INSTANCES));
-    assert!(metric("p99_microseconds", "") > 0.0 && metric("memory_bytes", "") > 65_535.0);
+    assert!(metric("p99_seconds", "") > 0.0 && metric("memory_bytes", "") > 65_535.0);
     let (succeeded, output) = plugin(&node, &["quarantine", "guest", "--release"]);
     assert!(succeeded, "{output}");
     wait_for_verdict(&node, 1, "outcome", "passed");

@@ -22,6 +22,7 @@ fn metrics_follow_conventions_and_count_requests_by_route() {
     client.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
     client.call(&format!("{secret}Request"), "{}").fails("ErrorResponse", 500, 302);
 
+    // Scrape configurations may have parameters that the node does not know.
     let text = node.get("/metrics?former=false").body;
     assert_eq!(lint(&text), [""; 0], "{text}");
     assert!(!text.contains(secret), "{text}");
@@ -58,14 +59,7 @@ fn metrics_follow_conventions_and_count_requests_by_route() {
     }
     let (reported, measured) = (node.metric("process_resident_memory_bytes"), node.resident_bytes() as f64);
     assert!((reported - measured).abs() < 0.5 * measured, "{reported} {measured}");
-    // Released metrics keep their names and units.
-    let all = node.get("/nacos/metrics").body;
-    let legacy_suffixes = ["_ms: ", "_microseconds: ", "_milliseconds_total: "];
-    let others =
-        lint(&all).into_iter().filter(|problem| !legacy_suffixes.iter().any(|name| problem.contains(name)));
-    assert_eq!(others.collect::<Vec<_>>(), [""; 0]);
-    assert!(all.contains("\nmuster_check_lateness_ms_bucket{le=\"1\"} "), "{all}");
-    assert_eq!(node.get("/metrics?former=perhaps").status, 400);
+    assert_eq!(lint(&node.get("/nacos/metrics").body), [""; 0]);
 }
 
 #[test]

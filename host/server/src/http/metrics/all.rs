@@ -317,19 +317,6 @@ metrics! { CURRENT:
         "Start of the process, as Unix time";
 }
 
-metrics! { FORMER:
-    LATENESS_MS = Histogram "muster_check_lateness_ms" []
-        "muster_check_lateness_seconds, in milliseconds";
-    GRPC_LATENCY_MS = Histogram "muster_grpc_push_latency_ms" []
-        "muster_grpc_push_latency_seconds, in milliseconds";
-    PLUGIN_P50_US = Gauge "muster_plugin_p50_microseconds" ["kind", "plugin", "version", "role"]
-        "muster_plugin_p50_seconds, in microseconds";
-    PLUGIN_P99_US = Gauge "muster_plugin_p99_microseconds" ["kind", "plugin", "version", "role"]
-        "muster_plugin_p99_seconds, in microseconds";
-    PLUGIN_CPU_MS = Counter "muster_plugin_cpu_milliseconds_total" ["kind", "plugin", "version", "role"]
-        "muster_plugin_cpu_seconds_total, in milliseconds";
-}
-
 metrics! { NACOS:
     NACOS_MONITOR = Gauge "nacos_monitor" ["module", "name"]
         "Counts of Nacos's modules";

@@ -1,6 +1,6 @@
 //! Checks the metrics reference, the example alerts and the dashboard against the metric definitions.
 
-use super::all::{CURRENT, FORMER, NACOS};
+use super::all::{CURRENT, NACOS};
 use super::text::{Metric, MetricKind};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -39,10 +39,7 @@ fn metrics_reference_is_up_to_date() {
         Some(&*table),
         "host/docs/reference/metrics.md should have this table between its markers:\n{table}"
     );
-    assert!(
-        FORMER.iter().chain(NACOS).all(|metric| page.contains(metric.name)),
-        "the page must also list the former names and Nacos's"
-    );
+    assert!(NACOS.iter().all(|metric| page.contains(metric.name)), "the page must also list Nacos's names");
 }
 
 #[test]
@@ -61,7 +58,7 @@ fn example_alerts_and_dashboard_use_existing_metrics() {
 
 #[test]
 fn metric_names_are_unique_and_conventional() {
-    let all: Vec<&Metric> = CURRENT.iter().chain(FORMER).chain(NACOS).copied().collect();
+    let all: Vec<&Metric> = CURRENT.iter().chain(NACOS).copied().collect();
     let names: BTreeSet<&str> = all.iter().map(|metric| metric.name).collect();
     assert_eq!(names.len(), all.len());
     for metric in all {

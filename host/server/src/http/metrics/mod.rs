@@ -20,7 +20,6 @@ use http::StatusCode;
 use muster_access::AccessControl;
 use muster_api::members::DiskUsage;
 use muster_api::sites::SiteStatus;
-use muster_base::histogram::DurationHistogram;
 use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks};
@@ -54,7 +53,6 @@ pub(crate) use daily::DailyCounts;
 
 const PLAIN: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Text);
 const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The scrape path, served with and without the context path.
 pub(crate) const PATH: &str = "/metrics";
@@ -91,9 +89,8 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>, is_public: bool) {
     }
 }
 
-/// `former=false` omits the deprecated metric names.
 async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
-    let mut scrape = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
+    let mut scrape = Scrape::default();
     let app = call.app;
     let NamingApi { status, naming, members, pushes, grpc, plugins, clock, .. } = &*app.registry;
     let naming_counters = naming.step(|naming, now| {
@@ -127,7 +124,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     if let Some(health) = health {
         health.write(&mut scrape);
     }
-    write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), naming.check_lateness());
+    scrape.metric(&all::LATENESS).histogram(&[], naming.check_lateness());
     write_sites(&mut scrape, &app.collector.sites());
     write_configs(&mut scrape, &app.configs);
     if let Some(migration) = app.configs.index().migration().current() {
@@ -147,7 +144,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_http(&mut scrape, call.router);
     write_udp(&mut scrape, &pushes.counters());
     write_grpc(&mut scrape, &grpc.counters());
-    write_histogram(&mut scrape, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), grpc.push_metrics().latency());
+    scrape.metric(&all::GRPC_LATENCY).histogram(&[], grpc.push_metrics().latency());
     if let Some(dns) = &app.dns {
         write_dns(&mut scrape, dns);
     }
@@ -254,16 +251,6 @@ fn write_facts(scrape: &mut Scrape, facts: &FactSamples) {
     scrape.add_single(&all::FACTS_DROPPED, facts.dropped);
 }
 
-/// Adds a histogram in seconds, and in milliseconds under its former name.
-fn write_histogram(
-    scrape: &mut Scrape,
-    (seconds, millis): (&'static Metric, &'static Metric),
-    histogram: &DurationHistogram,
-) {
-    scrape.metric(seconds).histogram(&[], histogram, SECOND);
-    scrape.former(millis).histogram(&[], histogram, Duration::from_millis(1));
-}
-
 fn write_distro(scrape: &mut Scrape, distro: &DistroCounters) {
     scrape.add_single(&all::DISTRO_PUBLICATIONS, distro.live);
     scrape.add_single(&all::DISTRO_TOMBSTONES, distro.tombstones);
@@ -343,7 +330,7 @@ fn write_http(scrape: &mut Scrape, router: &dyn RouteCatalog) {
     }
     let mut durations = scrape.metric(&all::HTTP_DURATION);
     for stats in router.route_stats() {
-        durations.histogram(&[stats.method, stats.route], &stats.snapshot.durations, SECOND);
+        durations.histogram(&[stats.method, stats.route], &stats.snapshot.durations);
     }
 }
 
@@ -356,7 +343,7 @@ fn write_grpc_requests(scrape: &mut Scrape, grpc: &grpc::GrpcServer) {
     }
     let mut durations = scrape.metric(&all::GRPC_DURATION);
     for (kind, stats) in grpc.request_stats() {
-        durations.histogram(&[kind], &stats.durations, SECOND);
+        durations.histogram(&[kind], &stats.durations);
     }
 }
 
@@ -408,30 +395,13 @@ fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
     write_integer(&all::PLUGIN_CALLS, |plugin| plugin.counters.calls);
     write_integer(&all::PLUGIN_QUARANTINED, |plugin| u64::from(plugin.state != PluginState::Ready));
     write_integer(&all::PLUGIN_MEMORY, |plugin| plugin.counters.memory);
-    let mut write_duration =
-        |names: [&'static Metric; 2], value: fn(&PluginInfo) -> u64, unit: fn(u64) -> Duration| {
-            let mut samples = scrape.metric(names[0]);
-            plugins
-                .iter()
-                .for_each(|series| samples.add(&series.labels(), unit(value(&series.info)).as_secs_f64()));
-            let mut samples = scrape.former(names[1]);
-            plugins.iter().for_each(|series| samples.add(&series.labels(), value(&series.info)));
-        };
-    write_duration(
-        [&all::PLUGIN_P50, &all::PLUGIN_P50_US],
-        |plugin| plugin.counters.p50_us,
-        Duration::from_micros,
-    );
-    write_duration(
-        [&all::PLUGIN_P99, &all::PLUGIN_P99_US],
-        |plugin| plugin.counters.p99_us,
-        Duration::from_micros,
-    );
-    write_duration(
-        [&all::PLUGIN_CPU, &all::PLUGIN_CPU_MS],
-        |plugin| plugin.counters.cpu_ms,
-        Duration::from_millis,
-    );
+    let mut write_duration = |metric: &'static Metric, value: fn(&PluginInfo) -> Duration| {
+        let mut samples = scrape.metric(metric);
+        plugins.iter().for_each(|series| samples.add(&series.labels(), value(&series.info).as_secs_f64()));
+    };
+    write_duration(&all::PLUGIN_P50, |plugin| Duration::from_micros(plugin.counters.p50_us));
+    write_duration(&all::PLUGIN_P99, |plugin| Duration::from_micros(plugin.counters.p99_us));
+    write_duration(&all::PLUGIN_CPU, |plugin| Duration::from_millis(plugin.counters.cpu_ms));
     let mut write_labelled = |metric, counts: fn(&PluginInfo) -> &BTreeMap<&'static str, u64>| {
         let mut samples = scrape.metric(metric);
         for series in plugins {
@@ -488,28 +458,4 @@ fn write_process(scrape: &mut Scrape, process: &ProcessStats) {
     scrape.add_if_known(&all::PROCESS_FDS, process.open_files);
     scrape.add_if_known(&all::PROCESS_MAX_FDS, process.max_open_files);
     scrape.add_if_known(&all::PROCESS_START, process.start_time);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn push_latency_is_a_histogram_under_both_names() {
-        let mut scrape = Scrape::new(true);
-        let latency = DurationHistogram::new([10, 600].map(Duration::from_millis));
-        [5, 550, 550, 19_895].into_iter().for_each(|millis| latency.observe(Duration::from_millis(millis)));
-        write_histogram(&mut scrape, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), &latency);
-        let scrape = scrape.finish().unwrap();
-        for line in [
-            "muster_grpc_push_latency_seconds_bucket{le=\"0.01\"} 1",
-            "muster_grpc_push_latency_seconds_sum 21",
-            "muster_grpc_push_latency_ms_bucket{le=\"600\"} 3",
-            "muster_grpc_push_latency_ms_bucket{le=\"+Inf\"} 4",
-            "muster_grpc_push_latency_ms_sum 21000",
-            "muster_grpc_push_latency_ms_count 4",
-        ] {
-            assert!(scrape.lines().any(|found| found == line), "{line}\nin\n{scrape}");
-        }
-    }
 }

@@ -50,17 +50,12 @@ impl<N: SampleValue> SampleValue for &N {
 }
 
 /// The metrics of one scrape.
+#[derive(Default)]
 pub(super) struct Scrape {
     families: Vec<MetricFamily>,
-    /// Whether metrics under their former names are included.
-    former: bool,
 }
 
 impl Scrape {
-    pub(super) fn new(include_former: bool) -> Self {
-        Self { families: Vec::new(), former: include_former }
-    }
-
     /// Encodes every metric that has a sample.
     pub(super) fn finish(mut self) -> prometheus::Result<String> {
         self.families.retain(|family| !family.get_metric().is_empty());
@@ -90,20 +85,13 @@ impl Scrape {
             MetricKind::Histogram => MetricType::HISTOGRAM,
             MetricKind::Summary => MetricType::SUMMARY,
         });
-        self.families.push(family);
-        Samples { family: self.families.last_mut(), metric }
-    }
-
-    /// Starts a metric under a former name.
-    /// Its samples are dropped if the scraper asked for current names only.
-    pub(super) fn former(&mut self, metric: &'static Metric) -> Samples<'_> {
-        if self.former { self.metric(metric) } else { Samples { family: None, metric } }
+        Samples { family: self.families.push_mut(family), metric }
     }
 }
 
 /// Samples of one metric. Each takes one value for every label of the metric.
 pub(super) struct Samples<'a> {
-    family: Option<&'a mut MetricFamily>,
+    family: &'a mut MetricFamily,
     metric: &'static Metric,
 }
 
@@ -123,10 +111,10 @@ impl Samples<'_> {
         self.push(labels, sample);
     }
 
-    /// Adds a histogram, in multiples of `unit`.
-    pub(super) fn histogram(&mut self, labels: &[&str], histogram: &DurationHistogram, unit: Duration) {
+    /// Adds a histogram, in seconds.
+    pub(super) fn histogram(&mut self, labels: &[&str], histogram: &DurationHistogram) {
         let mut sample = proto::Metric::default();
-        sample.set_histogram(histogram.snapshot(unit));
+        sample.set_histogram(histogram.snapshot(Duration::from_secs(1)));
         self.push(labels, sample);
     }
 
@@ -141,7 +129,6 @@ impl Samples<'_> {
     }
 
     fn push(&mut self, labels: &[&str], mut sample: proto::Metric) {
-        let Some(family) = &mut self.family else { return };
         let pair = |(name, value): (&&str, &&str)| {
             let mut pair = proto::LabelPair::default();
             pair.set_name((*name).into());
@@ -149,7 +136,7 @@ impl Samples<'_> {
             pair
         };
         sample.set_label(self.metric.labels.iter().zip(labels).map(pair).collect());
-        family.mut_metric().push(sample);
+        self.family.mut_metric().push(sample);
     }
 }
 
@@ -162,7 +149,7 @@ mod tests {
 
     #[test]
     fn samples_follow_their_header_and_labels_are_escaped() {
-        let mut text = Scrape::new(true);
+        let mut text = Scrape::default();
         text.metric(&CALLS).add(&["a\"b\\c\nd é\t"], 3);
         let expected = "# HELP calls_total Calls\n# TYPE calls_total counter\n\
                       calls_total{plugin=\"a\\\"b\\\\c\\nd é\t\"} 3\n";
@@ -170,9 +157,21 @@ mod tests {
     }
 
     #[test]
-    fn former_names_can_be_omitted() {
-        let mut text = Scrape::new(false);
-        text.former(&CALLS).add(&["x"], 3);
-        assert_eq!(text.finish().unwrap(), "");
+    fn histograms_are_in_seconds() {
+        const LATENCY: Metric =
+            Metric { name: "latency_seconds", kind: MetricKind::Histogram, labels: &[], help: "Latency" };
+        let latency = DurationHistogram::new([10, 600].map(Duration::from_millis));
+        [5, 550, 550, 19_895].into_iter().for_each(|millis| latency.observe(Duration::from_millis(millis)));
+        let mut text = Scrape::default();
+        text.metric(&LATENCY).histogram(&[], &latency);
+        let text = text.finish().unwrap();
+        for line in [
+            "latency_seconds_bucket{le=\"0.01\"} 1",
+            "latency_seconds_bucket{le=\"0.6\"} 3",
+            "latency_seconds_bucket{le=\"+Inf\"} 4",
+            "latency_seconds_sum 21",
+        ] {
+            assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
+        }
     }
 }
