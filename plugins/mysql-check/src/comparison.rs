@@ -19,7 +19,7 @@ pub(crate) fn validate(settings: &Settings) -> Option<Problem> {
         ("", _) => Some(Problem::new(EXPECT, "requires query")),
         (_, "") => Some(Problem::new(QUERY, "requires expect")),
         (query, _) if query.contains('\0') => Some(Problem::new(QUERY, "must not contain a zero byte")),
-        _ => validation::require_release("0.6.0", QUERY, "this setting"),
+        _ => None,
     }
 }
 

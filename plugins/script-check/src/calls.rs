@@ -2,27 +2,13 @@
 
 use crate::tree::{self, Place, Usage, Visitor};
 use crate::verdicts::at_line;
-use muster_sdk::health_check::{Problem, validation};
+use muster_sdk::health_check::Problem;
 use rhai::{AST, Engine, Expr, FnCallExpr, ImmutableString, Position};
 
 /// Functions that the interpreter implements itself, and does not list.
 const KEYWORDS: [&str; 7] = ["Fn", "call", "curry", "type_of", "is_shared", "is_def_var", "is_def_fn"];
 /// Rhai's functions that change a string and return `()`, which differs from every text without an error.
 const IN_PLACE: [&str; 6] = ["replace", "crop", "truncate", "pad", "make_upper", "make_lower"];
-const SINCE_0_6_0: [&str; 12] = [
-    "be_bytes",
-    "be_int",
-    "be_uint",
-    "certificate_days",
-    "hex",
-    "hmac_sha256",
-    "now",
-    "now_ms",
-    "previous",
-    "sha256",
-    "stalled",
-    "use_port",
-];
 
 struct Call {
     name: ImmutableString,
@@ -64,7 +50,7 @@ impl Visitor for Collector {
     }
 }
 
-/// Returns the problem of the first call that cannot work on every member.
+/// Returns the problem of the first call that cannot work.
 pub(crate) fn first_problem(engine: &Engine, script: &AST) -> Option<Problem> {
     let mut found = Collector { has_function_values: script.has_functions(), ..Collector::default() };
     tree::visit(script, &mut found);
@@ -101,21 +87,10 @@ impl Call {
 
     fn problem_of_built_in(&self) -> Option<Problem> {
         let name = self.name.as_str();
-        if IN_PLACE.contains(&name) && self.usage == Usage::Operand {
-            let message =
-                format!("{name}() changes its variable and returns nothing; call it as a statement");
-            return Some(self.problem(&message));
-        }
-        let addition = match name {
-            "trim" if !self.usage.is_dropped() => "the result of trim()".to_owned(),
-            "warning" | "failed" | "failed_now" | "inconclusive"
-                if self.arguments == 0 && !self.is_method =>
-            {
-                format!("{name}() without a message")
-            }
-            _ if SINCE_0_6_0.contains(&name) => format!("the function {name}()"),
-            _ => return None,
-        };
-        validation::require_release("0.6.0", "script", &at_line(self.position, &addition))
+        (IN_PLACE.contains(&name) && self.usage == Usage::Operand).then(|| {
+            self.problem(&format!(
+                "{name}() changes its variable and returns nothing; call it as a statement"
+            ))
+        })
     }
 }
