@@ -104,7 +104,7 @@ fn wait_for_exit(process: &mut Process) -> (Option<i32>, String) {
 }
 
 fn component() -> Vec<u8> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/museum/0.1.1/health-check.wasm");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/museum/0.1.0/health-check.wasm");
     std::fs::read(path).expect("an archived component")
 }
 

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 /// Writes the archived `TCP` check under the name `DNS`. Unlike the bundled `DNS`, it passes on any open port.
 fn write_plugin(dir: &Path, version: &str) -> String {
-    let museum = Path::new(env!("CARGO_MANIFEST_DIR")).join("museum/0.1.4/health-check.wasm");
+    let museum = Path::new(env!("CARGO_MANIFEST_DIR")).join("museum/0.1.7/health-check.wasm");
     let mut wasm = std::fs::read(museum).expect("the archived component");
     let at = wasm.windows(8).position(|bytes| bytes == b"TCP0.1.0").expect("its name and version");
     wasm[at..at + 8].copy_from_slice(format!("DNS{version}").as_bytes());

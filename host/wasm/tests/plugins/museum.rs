@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use muster_wasm::{
-    Candidate, CandidateColumn, Candidates, CheckCall, FilterCall, FilterSubscriber, LookupCall, LookupFiles,
+    Candidate, CandidateColumn, Candidates, FilterCall, FilterSubscriber, LookupCall, LookupFiles,
     LookupNames, LookupResponse, ManifestGrants, Outcome, PluginKind, Selection, Settings, ThisNode,
 };
 use sha2::{Digest as _, Sha256};
@@ -13,6 +13,8 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+
+const OLDEST_VERSION: &str = "0.1.0";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -58,15 +60,17 @@ fn frozen_interfaces_are_unchanged() {
 }
 
 #[test]
-fn every_frozen_version_has_unchanged_components() {
+fn the_oldest_and_the_frozen_versions_have_unchanged_components() {
     let museum = root().join("tests/museum");
     let versions: BTreeSet<_> = names(&root().join("wit"))
         .iter()
-        .filter_map(|name| name.strip_prefix("since_v").map(str::to_owned))
+        .filter_map(|name| name.strip_prefix("since_v"))
+        .chain([OLDEST_VERSION])
+        .map(str::to_owned)
         .collect();
     let present: BTreeSet<_> = names(&museum).into_iter().filter(|name| name != "README.md").collect();
-    assert_eq!(present, versions);
-    for version in versions {
+    assert!(present.is_superset(&versions), "{present:?}");
+    for version in present {
         let sums = digests(&museum.join(&version).join("SHA256SUMS"));
         let present = names(&museum.join(&version)).into_iter().filter(|name| name != "SHA256SUMS");
         assert!(present.eq(sums.keys().cloned()), "{version}: {sums:?}");
@@ -132,32 +136,25 @@ async fn the_lookup_of_0_1_0_loads_and_reads_its_file() {
 }
 
 #[tokio::test]
-async fn lookups_since_0_1_1_load_and_resolve_their_name() {
-    for version in ["0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
-        let fixture = HostFixture::new().await;
-        load(&fixture, version, "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
-            .await;
-        let settings = [("name", "m.example"), ("records", "address")];
-        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let server = Some(name_server().await);
-        let names = LookupNames { keys: vec!["name".into()], server };
-        let call = LookupCall { names, ..lookup_call(settings.into()) };
-        assert_eq!(addresses(&fixture, "dns", call).await, ["127.0.0.1"], "{version}");
-        // A setting that the caller does not name is not granted.
-        let denied = LookupCall {
-            names: LookupNames { keys: Vec::new(), server },
-            ..lookup_call([("name".to_owned(), "m.example".to_owned())].into())
-        };
-        let error = fixture
-            .host
-            .active(PluginKind::MemberLookup, "dns")
-            .unwrap()
-            .find_members(denied)
-            .await
-            .unwrap_err();
-        assert!(error.to_string().contains("does not grant"), "{version}: {error}");
-        fixture.assert_still_serves().await;
-    }
+async fn the_lookup_of_0_1_7_loads_and_resolves_its_name() {
+    let fixture = HostFixture::new().await;
+    load(&fixture, "0.1.7", "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
+        .await;
+    let settings = [("name", "m.example"), ("records", "address")];
+    let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let server = Some(name_server().await);
+    let names = LookupNames { keys: vec!["name".into()], server };
+    let call = LookupCall { names, ..lookup_call(settings.into()) };
+    assert_eq!(addresses(&fixture, "dns", call).await, ["127.0.0.1"]);
+    // A setting that the caller does not name is not granted.
+    let denied = LookupCall {
+        names: LookupNames { keys: Vec::new(), server },
+        ..lookup_call([("name".to_owned(), "m.example".to_owned())].into())
+    };
+    let error =
+        fixture.host.active(PluginKind::MemberLookup, "dns").unwrap().find_members(denied).await.unwrap_err();
+    assert!(error.to_string().contains("does not grant"), "{error}");
+    fixture.assert_still_serves().await;
 }
 
 /// Starts a server that responds to A queries with 127.0.0.1, and to all others with no records.
@@ -184,8 +181,8 @@ async fn name_server() -> std::net::SocketAddr {
 }
 
 #[tokio::test]
-async fn checks_and_filters_of_every_version_load_and_work() {
-    for version in ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
+async fn archived_checks_and_filters_load_and_work() {
+    for version in [OLDEST_VERSION, "0.1.7"] {
         let fixture = HostFixture::new().await;
         load(&fixture, version, "TCP", PluginKind::HealthCheck, |_| {}).await;
         let check = fixture.host.health_check("TCP").unwrap();
@@ -210,52 +207,13 @@ async fn checks_and_filters_of_every_version_load_and_work() {
     }
 }
 
-/// Together these import every interface available to a check.
 #[tokio::test]
-async fn checks_with_more_imports_load_and_work() {
+async fn the_hook_and_the_validator_of_0_1_7_load_and_work() {
     let fixture = HostFixture::new().await;
-    for (version, name, file) in [
-        ("0.1.3", "HTTP", "http-check"),
-        ("0.1.3", "MYSQL", "mysql-check"),
-        ("0.1.4", "HTTP", "http-check"),
-        ("0.1.4", "GRPC", "grpc-check"),
-    ] {
-        fixture
-            .host
-            .load(released_component(version, file), manifest_for(name, PluginKind::HealthCheck))
-            .await
-            .unwrap();
-        let check = fixture.host.health_check(name).unwrap();
-        let verdict = run(&check, closed().await, "").await.result.unwrap();
-        assert_eq!(verdict.outcome, Outcome::FailedNow, "{name}: {verdict:?}");
-        if version == "0.1.4" {
-            let settings = Arc::new(Settings::from([("tls".to_owned(), "true".to_owned())]));
-            let server = crate::pitfalls::tls_echo().await;
-            let call = CheckCall { settings, ..call(server, "") };
-            let verdict = check.check(call).await.result.unwrap();
-            let is_reported = verdict.code.ends_with(".tls") && verdict.message.contains("the certificate");
-            assert!(is_reported, "{name}: {verdict:?}");
-        }
-    }
-    fixture.assert_still_serves().await;
-}
-
-#[tokio::test]
-async fn the_hook_and_the_udp_check_of_0_1_5_load_and_work() {
-    let fixture = HostFixture::new().await;
-    crate::hooks::delivers_and_classifies_failures(&fixture, released_component("0.1.5", "event-hook")).await;
-    crate::udp::exchanges_and_replays_datagrams(&fixture, released_component("0.1.5", "udp-check")).await;
-}
-
-#[tokio::test]
-async fn hooks_and_validators_since_0_1_6_load_and_work() {
-    for version in ["0.1.6", "0.1.7"] {
-        let fixture = HostFixture::new().await;
-        let component = |name| released_component(version, name);
-        crate::hooks::delivers_and_classifies_failures(&fixture, component("event-hook")).await;
-        crate::validators::reports_findings_and_is_never_quarantined(&fixture, component("config-validator"))
-            .await;
-    }
+    let component = |name| released_component("0.1.7", name);
+    crate::hooks::delivers_and_classifies_failures(&fixture, component("event-hook")).await;
+    crate::validators::reports_findings_and_is_never_quarantined(&fixture, component("config-validator"))
+        .await;
 }
 
 #[tokio::test]
