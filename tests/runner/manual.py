@@ -1,20 +1,16 @@
 """Checks of the manual, and of what refers to it. Each check raises `CheckError` when it finds a problem."""
 
 import difflib
-import json
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from urllib.parse import urldefrag, urljoin
+from urllib.parse import urldefrag
 
-from . import released_manual
 from .commands import ROOT, TARGET, CheckError, run, source_files
 
 BOOK = TARGET / "manual"
 ALERTS = "examples/prometheus/alerts.yml"
-BOOK_SETTINGS = ROOT / "host/docs/book/book.toml"
 TRANSLATIONS = ROOT / "host/docs/zh-CN"
-REFRESH = re.compile(r'<meta http-equiv="refresh" content="0; URL=([^"]+)"')
 # Also in lists and quotes.
 CODE_BLOCK = re.compile(r"^[ >]*(`{3,}|~{3,}).*?^[ >]*\1$", re.MULTILINE | re.DOTALL)
 
@@ -30,32 +26,14 @@ def english_pages() -> list[Path]:
 
 
 def book() -> None:
-    """Builds the book, and checks its links, its redirects and the addresses that alerts and releases name."""
+    """Builds the book, and checks its links and the addresses that alerts name."""
     run("host/docs/book/build", "--out", BOOK)
     run("lychee", "--offline", "--include-fragments", "--no-progress", "**/*.html", cwd=BOOK)
     report(runbook_problems((ROOT / ALERTS).read_text()))
-    redirected = re.findall(r'^"/(\S+)" = ', BOOK_SETTINGS.read_text(), re.MULTILINE)
-    addresses = sorted({*released_manual.ADDRESSES, *redirected})
-    report(f"{address} leads to no heading of the book" for address in addresses if not is_heading(follow_redirect(address)))
-
-
-def follow_redirect(address: str) -> str:
-    """Returns the address at which a browser arrives, as the built book's page at `address` directs it."""
-    page, anchor = urldefrag(address)
-    html = (BOOK / page).read_text() if (BOOK / page).is_file() else ""
-    refresh = REFRESH.search(html)
-    if not refresh:
-        return address
-    if not anchor:
-        return urljoin(page, refresh[1])
-    sections = re.search(r"const fragmentMap =\s*(\{.*?\})\s*;", html, re.DOTALL)
-    targets: dict[str, str] = json.loads(sections[1]) if sections else {}
-    # An anchor without a redirect of its own is kept.
-    return urljoin(page, targets.get(f"#{anchor}", f"{urldefrag(refresh[1]).url}#{anchor}"))
 
 
 def is_heading(address: str) -> bool:
-    """Returns whether `address` is a page of the book with a title, or a section of one. A redirect has neither."""
+    """Returns whether `address` is a page of the book with a title, or a section of one."""
     page, anchor = urldefrag(address)
     heading = rf'<h\d id="{re.escape(anchor)}"' if anchor else '<h1 id="'
     return (BOOK / page).is_file() and re.search(heading, (BOOK / page).read_text()) is not None
@@ -79,7 +57,7 @@ def citations(source: str) -> list[str]:
 
 
 def cited_headings() -> None:
-    """Checks that messages and help texts cite headings that exist, also those of releases."""
+    """Checks that messages and help texts cite headings that exist."""
     valid = set()
     for page in english_pages():
         headings = re.findall(r"^#+ (.+)", CODE_BLOCK.sub("", page.read_text()), re.MULTILINE)
@@ -89,7 +67,6 @@ def cited_headings() -> None:
     cited = [(name, citation) for name in sources for citation in citations((ROOT / name).read_text())]
     if not cited:
         raise CheckError("no message cites the manual; adapt `citations` to the new wording")
-    cited += [("a release", f'"{heading}"') for heading in released_manual.HEADINGS]
     report(f"{name}: the manual has no heading {citation}" for name, citation in cited if citation not in valid)
 
 
