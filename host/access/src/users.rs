@@ -88,6 +88,9 @@ pub enum AccessError {
     /// The API key to create exists.
     #[error("API key {0} already exists")]
     KeyExists(String),
+    /// The API key to delete does not exist.
+    #[error("API key {0} not found")]
+    KeyNotFound(String),
     /// The change conflicts with the stored state in another way.
     #[error("{0}")]
     Rejected(String),
@@ -115,6 +118,7 @@ impl HasReason for AccessError {
                 ErrorReason::RoleAssigned { user: user.clone(), role: role.clone() }
             }
             Self::KeyExists(name) => ErrorReason::ApiKeyExists { name: name.clone() },
+            Self::KeyNotFound(name) => ErrorReason::ApiKeyNotFound { name: name.clone() },
             Self::Propose(error) => error.kind().reason()?,
             Self::InvalidGroup
             | Self::Password(PasswordError::Hash)
@@ -500,7 +504,7 @@ impl AccessControl {
             return Err(AccessError::InvalidName);
         }
         match self.propose(AccessCommand::DeleteKey { name: name.to_owned() }).await? {
-            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("API key {name} not found"))),
+            UpdateOutcome::Missing => Err(AccessError::KeyNotFound(name.to_owned())),
             UpdateOutcome::Done => Ok(()),
         }
     }

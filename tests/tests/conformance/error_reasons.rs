@@ -73,3 +73,10 @@ fn a_dry_run_has_the_reason_of_the_change() {
     assert_eq!(review["refusal"]["reason"], refused);
     assert_eq!(review["edits"][1]["refusalReason"], refused["cause"]);
 }
+
+#[test]
+fn a_missing_key_has_a_reason() {
+    let key = name("reason");
+    let reply = node().delete(format!("/nacos/v3/admin/muster/access/key?name={key}"));
+    assert_eq!(reason(&reply), json!({"code": "api-key-not-found", "name": key}));
+}

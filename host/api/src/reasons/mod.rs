@@ -93,6 +93,8 @@ pub enum ErrorReason {
     RoleAssigned { user: String, role: String },
     /// An API key with this name already exists.
     ApiKeyExists { name: String },
+    /// The API key does not exist.
+    ApiKeyNotFound { name: String },
 
     /// The namespace already exists.
     NamespaceExists { namespace: String },

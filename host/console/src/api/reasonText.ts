@@ -111,6 +111,7 @@ const TEXTS: { [C in ErrorReason['code']]: Texts<ReasonOf<C>> } = {
     ({ user, role }) => `${user} already has the role ${role}.`,
   ],
   'api-key-exists': [({ name }) => `API 密钥 ${name} 已存在。`, ({ name }) => `The API key ${name} already exists.`],
+  'api-key-not-found': [({ name }) => `API 密钥 ${name} 不存在。`, ({ name }) => `There is no API key ${name}.`],
 
   'namespace-exists': [
     ({ namespace }) => `命名空间 ${namespace} 已存在。`,

@@ -15,6 +15,7 @@ use muster_api::access::{
     DeleteKey, DeleteUser, DemoteUser, GetSession, ListKeys, ListPermissions, ListRoles, ListUsers,
     RevokePermission, RolePermission, UnassignRole,
 };
+use muster_api::reasons::ErrorReason;
 use muster_base::escape;
 use muster_command::node_error::NodeError;
 use muster_core::access::{ADMINISTRATOR, Permission, Provider, Role};
@@ -300,9 +301,13 @@ pub(super) async fn remove_key(server: &NodeClient, name: &str) -> Result<(), Fa
         credentials::warn_of_absent_members(server).await;
         return Ok(());
     };
-    // The node gives no reason code for a key that does not exist.
-    let is_missing = matches!(&*failure.error, NodeError::Rejected { status, message, .. }
-        if *status == StatusCode::BAD_REQUEST && message.ends_with("not found"));
+    let is_missing = match &*failure.error {
+        // A node of 0.9.0 gives no reason, so its list must confirm it.
+        NodeError::Rejected { status: StatusCode::BAD_REQUEST, reason: None, .. } => {
+            server.call(&ListKeys {}).await.is_ok_and(|keys| keys.data.iter().all(|key| key.name != name))
+        }
+        error => matches!(error.reason(), Some(ErrorReason::ApiKeyNotFound { .. })),
+    };
     if !is_missing {
         return Err(failure.into());
     }
