@@ -18,6 +18,7 @@ mod scripted;
 mod trio;
 mod world;
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Absence, Accident, FaultPlan, Invariant, World};
 
@@ -210,11 +211,16 @@ fn members_that_were_away_for_long_revive_nothing() {
 }
 
 #[test]
-fn every_exemption_is_a_limit_in_the_reference() {
-    for exemption in Invariant::ALL.iter().flat_map(|invariant| invariant.exemptions()) {
-        let (page, words) = exemption.limit();
-        let path = format!("{}/../docs/reference/{page}", env!("CARGO_MANIFEST_DIR"));
-        let text = std::fs::read_to_string(path).unwrap().replace('\n', " ");
-        assert!(text.contains(words), "{page} no longer states the limit of {exemption:?}: {words}");
-    }
+fn the_exemptions_are_the_limits_that_the_reference_states() {
+    let path = format!("{}/../docs/reference/limits.md", env!("CARGO_MANIFEST_DIR"));
+    let page = std::fs::read_to_string(path).unwrap();
+    let (_, section) = page.split_once("\n## When a list can be wrong\n").unwrap();
+    let rows = section.lines().skip_while(|line| !line.starts_with("|---")).skip(1);
+    let stated = rows.take_while(|line| line.starts_with('|')).map(|row| {
+        let cells: Vec<_> = row.split('|').map(str::trim).filter(|cell| !cell.is_empty()).collect();
+        let [case, _limit, _end] = cells[..] else { panic!("a case needs its limit and its end: {row}") };
+        case
+    });
+    let exempt = Invariant::ALL.iter().flat_map(|invariant| invariant.exemptions()).map(|one| one.case());
+    assert_eq!(BTreeSet::from_iter(stated), BTreeSet::from_iter(exempt));
 }

@@ -35,22 +35,19 @@ pub(crate) enum Exemption {
 }
 
 impl Exemption {
-    /// Returns the page of the reference that states the limit, and its words.
-    pub(crate) const fn limit(self) -> (&'static str, &'static str) {
+    /// Returns its case in the table "When a list can be wrong" of `limits.md`.
+    pub(crate) const fn case(self) -> &'static str {
         match self {
-            Self::LostMessages | Self::BrokenLink => {
-                ("members.md", "lists can be out of date until 30 s after the repair")
-            }
-            Self::WriteLostInACrash => ("members.md", "Ephemeral writes that it has not passed on are lost"),
-            Self::SavedLists => {
-                ("instances.md", "A provider that stopped meanwhile can stay listed until then")
-            }
-            Self::LongAbsence => ("members.md", "It serves its old lists until then"),
-            Self::RestartHold => ("node.md", "the node pushes no empty list during the hold"),
-            Self::SlowerClock => ("pushes.md", "can keep an outdated list until the service changes again"),
-            Self::ReusedAddress => ("instances.md", "an address that was not listed when it registered"),
-            Self::ChangedBinding => ("instances.md", "may be listed until they have failed the new check"),
-            Self::BlindMember => ("instances.md", "can hide one that has failed an earlier check"),
+            Self::LostMessages => "lost messages",
+            Self::BrokenLink => "a broken link",
+            Self::WriteLostInACrash => "a crash",
+            Self::SavedLists => "a start with saved lists",
+            Self::LongAbsence => "a long absence",
+            Self::RestartHold => "a start without saved lists",
+            Self::SlowerClock => "a slower clock",
+            Self::ReusedAddress => "a reused address",
+            Self::ChangedBinding => "a changed binding",
+            Self::BlindMember => "a member that reaches no instance",
         }
     }
 }
