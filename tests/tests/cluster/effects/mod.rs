@@ -1,4 +1,4 @@
-//! Every command that changes something, and every write route of Nacos, has these properties:
+//! Checks these properties of commands that change something, and of Nacos's write routes:
 //!
 //! 1. Success means that the named effect holds, at every member.
 //! 2. Running it again changes nothing more: it writes no row, ends no login and pushes nothing.
@@ -24,22 +24,24 @@ use tempfile::TempDir;
 fn commands_have_their_effect_and_are_safe_to_repeat() {
     let table = Table::read("commands");
     table.assert_covers(&commands());
-    table.assert_effects_are_named();
-    let check = |rows: Vec<&Row>| {
-        let cluster = Cluster::start_direct_with(3, |config| table.configure(config));
+    let check = |member_count: usize, rows: Vec<&Row>| {
+        let cluster = Cluster::start_direct_with(member_count, |config| table.configure(config));
         wait_all_up(&cluster);
         check_rows(&rows, cluster.all().collect());
     };
+    let (of_members, others): (_, Vec<_>) = table.rows.iter().partition(|row| row.changes_members());
     // The rows of a cluster run in turn, so two clusters halve the time.
-    let (namespaced, global) = table.rows.iter().partition(|row| row.run.contains("{ns}"));
+    let (namespaced, global) = others.into_iter().partition(|row| row.run.contains("{ns}"));
     std::thread::scope(|scope| {
-        scope.spawn(|| check(namespaced));
-        check(global);
+        scope.spawn(|| check(3, namespaced));
+        check(3, global);
+        // Three must remain once a member is lost.
+        check(4, of_members);
     });
 }
 
 #[test]
-fn write_routes_of_nacos_are_safe_to_repeat_and_stay_in_their_namespace() {
+fn write_routes_of_nacos_have_their_effect_and_are_safe_to_repeat() {
     let table = Table::read("routes");
     let node = Node::with(table.configure(Config::new()));
     table.assert_covers(&write_routes(&node));
@@ -48,7 +50,7 @@ fn write_routes_of_nacos_are_safe_to_repeat_and_stay_in_their_namespace() {
 
 fn check_rows(rows: &[&Row], members: Vec<&Node>) {
     bootstrap_admin(members[0]);
-    let site = Site { token: UserSession::admin(members[0]).token, members };
+    let site = Site::new(UserSession::admin(members[0]).token, members);
     let filter = std::env::var_os("ROWS").unwrap_or_default();
     let is_selected = |run: &str| filter.to_string_lossy().split(',').any(|text| run.contains(text));
     let rows = rows.iter().enumerate().filter(|(_, row)| is_selected(&row.run));

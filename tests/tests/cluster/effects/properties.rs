@@ -50,8 +50,7 @@ impl Trial<'_> {
         self.misspell(EXISTING);
         self.wait_for_effect(&self.sessions[0], false)?;
         // In a cluster, each snapshot costs the derivation of a key.
-        let needs_comparison = self.sessions.len() > 1 || self.row.effect.is_none();
-        let before = needs_comparison.then(|| Snapshot::take(&self.sessions));
+        let before = (self.sessions.len() > 1).then(|| Snapshot::take(&self.sessions));
         let bystander = self.sessions.get(1).map(|public| Subscriber::start(self.site.member(0), public));
         self.check_foreign_ids(&step);
 
@@ -74,7 +73,7 @@ impl Trial<'_> {
 
     /// Waits until every member has applied the acknowledged writes.
     fn catch_up(&self) {
-        for member in &self.site.members {
+        for member in self.site.members() {
             let list = "GET /v1/ns/instance/list?serviceName={name}&consistency=strong";
             let outcome = self.sessions[0].run(member, list);
             assert!(outcome.succeeded, "{outcome:?}");
@@ -83,10 +82,10 @@ impl Trial<'_> {
 
     /// Property 1. An effect that already holds before the step would prove nothing.
     fn wait_for_effect(&self, session: &Session<'_>, is_expected: bool) -> Result<(), String> {
-        let Some(Effect { step, text, has_text }) = &self.row.effect else { return Ok(()) };
+        let Effect { step, text, has_text } = &self.row.effect;
         let text = session.expand(text);
         let clock = Stopwatch::start();
-        for member in &self.site.members {
+        for member in self.site.members() {
             loop {
                 let is_last = clock.elapsed() >= REPLICATION_TIMEOUT;
                 let seen = session.run(member, step);

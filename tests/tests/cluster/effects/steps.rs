@@ -3,28 +3,84 @@
 use muster_test_guests::{component, with_manifest};
 use muster_tests::grpc::SETUP;
 use muster_tests::node::{START_DEADLINE, binary};
+use muster_tests::observe::ELECTION_TIMEOUT;
 use muster_tests::process::Process;
-use muster_tests::{Grpc, Node, Request};
+use muster_tests::target::HttpTarget;
+use muster_tests::wait::ensure;
+use muster_tests::{Grpc, Node, Request, eventually};
 use serde_json::Value;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
 const GUEST_MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[grants]\ndial = true\n";
+/// As in Nacos, the port of a Raft address lies this far below the HTTP port.
+const RAFT_OFFSET: u16 = 1_000;
 
 /// The members that all rows share.
 pub(super) struct Site<'a> {
-    pub(super) members: Vec<&'a Node>,
+    nodes: Vec<&'a Node>,
+    /// The number of `nodes` at the end that have been killed.
+    lost_count: Cell<usize>,
+    /// Lists all `nodes`.
+    address_server: HttpTarget,
     /// The administrator's token.
     pub(super) token: String,
 }
 
 impl<'a> Site<'a> {
+    pub(super) fn new(token: String, nodes: Vec<&'a Node>) -> Self {
+        let address_server = HttpTarget::open(200);
+        address_server.set_body(&nodes.iter().map(|node| format!("{}\n", node.addr)).collect::<String>());
+        Self { nodes, lost_count: Cell::new(0), address_server, token }
+    }
+
+    /// Returns the members that run.
+    pub(super) fn members(&self) -> &[&'a Node] {
+        &self.nodes[..self.nodes.len() - self.lost_count.get()]
+    }
+
     /// Returns a member. A single node stands for all of them.
     pub(super) fn member(&self, index: usize) -> &'a Node {
-        self.members[index % self.members.len()]
+        self.members()[index % self.members().len()]
     }
+
+    /// Kills the last member and returns it, once the others have a leader.
+    fn lose_member(&self) -> &'a Node {
+        let lost = *self.members().last().expect("a member");
+        lost.signal("KILL");
+        self.lost_count.set(self.lost_count.get() + 1);
+        let read = Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=any&consistency=strong")
+            .header("accessToken", &self.token);
+        for member in self.members() {
+            eventually(ELECTION_TIMEOUT, || {
+                let reply = member.send(&read);
+                ensure(reply.status == 200, || reply.body)
+            });
+        }
+        lost
+    }
+
+    /// Replaces the top-level keys or the keys of sections that `changes` has, in every member's settings file.
+    fn edit_settings(&self, changes: &toml::Table) {
+        for file in self.members().iter().copied().map(settings_file) {
+            let text = std::fs::read_to_string(&file).expect("the settings");
+            let mut settings: toml::Table = text.parse().expect("TOML");
+            for (key, value) in changes.clone() {
+                match (settings.get_mut(&key), value) {
+                    (Some(toml::Value::Table(section)), toml::Value::Table(keys)) => section.extend(keys),
+                    (_, value) => drop(settings.insert(key, value)),
+                }
+            }
+            std::fs::write(file, settings.to_string()).expect("written");
+        }
+    }
+}
+
+fn settings_file(member: &Node) -> PathBuf {
+    member.directory().join("muster.toml")
 }
 
 /// The result of a step.
@@ -47,7 +103,9 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub(super) fn new(site: &'a Site<'a>, name: &str, namespace: &str) -> Self {
-        let variables = [("name", name), ("ns", namespace)].map(|(key, value)| (key.into(), value.into()));
+        let address_server = format!("http://127.0.0.1:{}/members", site.address_server.port);
+        let variables = [("name", name), ("ns", namespace), ("address-server", &address_server)]
+            .map(|(key, value)| (key.into(), value.into()));
         let directory = TempDir::new().expect("a temporary directory");
         Self { site, variables: variables.into(), directory, connections: RefCell::default() }
     }
@@ -63,6 +121,15 @@ impl<'a> Session<'a> {
         if let Some(version) = step.strip_prefix("guest ") {
             let guest = with_manifest(&component(&format!("subtly_wrong:{version}")), GUEST_MANIFEST);
             std::fs::write(self.directory.path().join(format!("{version}.wasm")), guest).expect("written");
+            return Ok(());
+        }
+        if let Some(changes) = step.strip_prefix("settings ") {
+            self.site.edit_settings(&self.expand(changes).parse().expect("TOML"));
+            return Ok(());
+        }
+        if step == "lose" {
+            let raft_port = self.site.lose_member().port() - RAFT_OFFSET;
+            self.variables.insert("lost".into(), format!("127.0.0.1:{raft_port}"));
             return Ok(());
         }
         let (key, step) = step.split_once(" := ").unwrap_or(("", step));
@@ -93,6 +160,10 @@ impl<'a> Session<'a> {
         match step.split_once(' ') {
             Some((method @ ("GET" | "POST" | "PUT" | "PATCH" | "DELETE"), rest)) => {
                 self.request(member, token, method, rest)
+            }
+            Some(("each", rest)) => {
+                let outcomes = self.site.members().iter().map(|member| self.shell(member, token, rest));
+                outcomes.min_by_key(|outcome| outcome.succeeded).expect("a member")
             }
             Some(("gRPC", rest)) => self.call(member, token, rest),
             _ => self.shell(member, token, step),
@@ -133,6 +204,7 @@ impl<'a> Session<'a> {
         command.arg("-c").arg(format!("muster() {{ \"$0\" \"$@\"; }}; {line}")).arg(binary());
         command.current_dir(self.directory.path()).env("XDG_CONFIG_HOME", self.directory.path());
         command.env("MUSTER_SERVER", format!("http://{}", member.addr)).env("MUSTER_TOKEN", token);
+        command.env("NODE_PID", member.id().to_string()).env("NODE_SETTINGS", settings_file(member));
         let (status, text) = Process::start(&mut command, None).finish(START_DEADLINE);
         Outcome { succeeded: status.success(), code: status.code().map_or(-1, i64::from), text }
     }

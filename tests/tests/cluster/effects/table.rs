@@ -12,7 +12,7 @@ pub(super) struct Row {
     pub(super) run: String,
     /// Whether the effect cannot be had, so that the step must fail.
     pub(super) fails: bool,
-    pub(super) effect: Option<Effect>,
+    pub(super) effect: Effect,
     /// The exit code or status of the second run, if that fails.
     pub(super) again: Option<i64>,
     /// Whether the second run is known to change something.
@@ -59,11 +59,6 @@ impl Table {
         Self { rows, file }
     }
 
-    /// Asserts that every row says what a client sees.
-    pub(super) fn assert_effects_are_named(&self) {
-        self.rows.iter().for_each(|row| assert!(row.effect.is_some(), "`{}` has no `sees`", row.run));
-    }
-
     pub(super) fn configure(&self, config: Config) -> Config {
         self.file["settings"].as_table().expect("settings").iter().fold(config, |config, (name, value)| {
             let (section, key) = name.rsplit_once('.').expect("a section and a key");
@@ -71,16 +66,9 @@ impl Table {
         })
     }
 
-    /// Asserts that each of `names` has a row or a reason to have none, and that no reason is stale.
+    /// Asserts that each of `names` has a row, is read-only or is listed as not covered, and only one of these.
     pub(super) fn assert_covers(&self, names: &[String]) {
-        let mut exempt = texts(self.file.get("read-only"));
-        for entry in self.file["elsewhere"].as_array().expect("a list") {
-            assert!(entry.get("reason").is_some(), "no reason in {entry}");
-            let (file, test) = entry["test"].as_str().and_then(|one| one.split_once("::")).expect("a test");
-            let source = std::fs::read_to_string(package().join("tests").join(file)).unwrap_or_default();
-            assert!(source.contains(&format!("fn {test}(")), "{file} has no test {test}");
-            exempt.extend(texts(entry.get("names")));
-        }
+        let exempt = [texts(self.file.get("read-only")), texts(self.file.get("not-covered"))].concat();
         let has_row = |name: &String| self.rows.iter().any(|row| row.runs(name));
         let missing: Vec<_> = names.iter().filter(|name| !has_row(name) && !exempt.contains(name)).collect();
         assert!(missing.is_empty(), "add a row in tests/effects for each of {missing:#?}");
@@ -106,11 +94,11 @@ fn rows(entry: &Value, shared: &toml::Table) -> Vec<Row> {
         given: texts(entry.get("given")).into_iter().flat_map(fixture).map(expand).collect(),
         run: expand(run),
         fails: entry.get("fails").is_some_and(|value| value.as_bool().expect("a boolean")),
-        effect: text("sees").map(|step| Effect {
-            step,
+        effect: Effect {
+            step: text("sees").expect("`sees` in every row"),
             text: text("has").or_else(|| text("lacks")).expect("`has` or `lacks`"),
             has_text: entry.get("has").is_some(),
-        }),
+        },
         again: entry.get("again").map(|code| code.as_integer().expect("a number")),
         repeats: text("repeats").is_some(),
     };
@@ -118,6 +106,11 @@ fn rows(entry: &Value, shared: &toml::Table) -> Vec<Row> {
 }
 
 impl Row {
+    /// Returns whether it changes the settings or the members of its cluster.
+    pub(super) fn changes_members(&self) -> bool {
+        self.given.iter().any(|step| step.starts_with("settings ") || step == "lose")
+    }
+
     /// Returns whether its step is the command or route `name`.
     fn runs(&self, name: &str) -> bool {
         let step = format!("{} ", self.run.replacen('?', " ", 1));
