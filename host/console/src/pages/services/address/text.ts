@@ -30,8 +30,8 @@ export const t = {
   },
   effect: {
     disable: tr(
-      'Clients stop using them. An instance that deregisters and registers again is enabled again.',
-      '客户端将不再使用这些实例。实例注销后重新注册时会恢复上线。',
+      'Clients stop using them. The drain of an ephemeral instance ends when its address leaves the list.',
+      '客户端将不再使用这些实例。临时实例的地址离开列表后，其摘流随之结束。',
     ),
     enable: tr(
       'They return to the state that their clients registered, also those that another user disabled.',
