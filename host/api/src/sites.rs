@@ -1,9 +1,8 @@
 //! Other sites: what this cluster serves to them, and the copies that it has of theirs.
 
 use crate::common::is_default;
-use muster_core::{Instance, Metadata, ServiceKey};
+use muster_core::{Instance, Listed, Metadata, ServiceKey};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 routes! {
     ListServing: Get "/v3/admin/muster/serving", Read Services => ServingList;
@@ -111,7 +110,7 @@ types! {
 
 impl ServingService {
     /// Describes some instances of a service.
-    pub fn new<'a>(service: &ServiceKey, instances: impl IntoIterator<Item = &'a Arc<Instance>>) -> Self {
+    pub fn new<'a>(service: &ServiceKey, instances: impl IntoIterator<Item = &'a Listed>) -> Self {
         Self {
             namespace_id: service.namespace().to_owned(),
             group_name: service.group().to_owned(),

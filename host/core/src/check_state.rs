@@ -127,22 +127,10 @@ pub(crate) struct LocalDetails {
     /// `None` if nothing probes the instance.
     pub coverage: Option<Coverage>,
     pub presence: Presence,
-    /// Whether the overlay of a listed instance has a failure.
-    pub has_failed: bool,
-    /// Whether it would be unhealthy even without that failure.
-    pub is_reported_down: bool,
-    /// Whether the record of its service's primary has no role for a listed instance.
-    pub is_role_unknown: bool,
 }
 
 impl LocalDetails {
-    pub(crate) const NONE: Self = Self {
-        coverage: None,
-        presence: Presence::Live,
-        has_failed: false,
-        is_reported_down: false,
-        is_role_unknown: false,
-    };
+    pub(crate) const NONE: Self = Self { coverage: None, presence: Presence::Live };
 }
 
 /// The content of a [`CheckRecord`].
@@ -220,10 +208,9 @@ impl CheckDetails {
             && self.local.coverage.as_ref().is_some_and(|coverage| coverage.readiness == Readiness::Full)
     }
 
-    /// Returns whether its service has one primary, and it may be a replica.
-    pub(crate) fn awaits_role(&self) -> bool {
-        let has_single_primary = self.local.coverage.as_ref().is_some_and(|coverage| coverage.single_primary);
-        self.local.is_role_unknown || (has_single_primary && self.passed.is_empty())
+    /// Returns whether its service has one primary, and it has never passed.
+    pub(crate) fn awaits_first_role(&self) -> bool {
+        self.passed.is_empty() && self.local.coverage.as_ref().is_some_and(|coverage| coverage.single_primary)
     }
 
     /// Returns whether it is a newcomer that awaits readiness, and has failed a probe of its current check.

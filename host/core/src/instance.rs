@@ -1,7 +1,6 @@
 //! Service instances and the metadata keys that Nacos reserves.
 
-use crate::check_state::{CheckRecord, Presence, Revisions};
-use crate::facts;
+use crate::check_state::{CheckRecord, Revisions};
 use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
 use arcstr::ArcStr;
@@ -33,7 +32,7 @@ pub const KEY_COPY: &str = "muster.copy";
 /// IP address, port and service cluster.
 pub(crate) type InstanceSortKey<'a> = (&'a str, u16, &'a str);
 
-/// An instance as its client published it (or, in a snapshot, with the operator's overlay on top).
+/// An instance as it is registered, stored and sent. Lists have a [`Listed`](crate::Listed) instead.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Instance {
     /// IPv4 address, IPv6 address or host name.
@@ -44,7 +43,8 @@ pub struct Instance {
     pub cluster: ArcStr,
     /// Load-balancing weight, 0.0 to 10000.0.
     pub weight: f64,
-    /// Actual health, from the latest heartbeats or health checks.
+    /// The health that its client, its heartbeats or an operator report. The check of a persistent instance sets
+    /// it too.
     pub healthy: bool,
     /// False hides it from queries and pushes.
     pub enabled: bool,
@@ -101,14 +101,10 @@ impl Instance {
         }
     }
 
-    /// Returns whether it is unhealthy because of its role, which the protection threshold never overrides.
-    pub fn has_rejected_role(&self) -> bool {
-        !self.healthy && self.metadata.get(facts::KEY_REJECTED_ROLE).is_some()
-    }
-
-    /// Returns its health as clients see it, given whether their list has reached the protection threshold.
-    pub fn is_shown_healthy(&self, is_protected: bool) -> bool {
-        self.healthy || (is_protected && !self.has_rejected_role())
+    /// Returns whether operators and its client let consumers call it. Only such instances count for the
+    /// state of their service.
+    pub fn is_in_service(&self) -> bool {
+        self.enabled && self.weight > 0.0
     }
 
     /// Returns `ip:port`, the key of its client.
@@ -223,33 +219,19 @@ impl Overlay {
         self.drain.map(|_| false).or(self.enabled)
     }
 
-    /// Returns the record of an ephemeral instance with the committed verdicts.
-    fn check_record(&self, instance: &Instance) -> CheckRecord {
-        if !self.is_failed() {
-            return instance.check.clone();
-        }
-        instance.check.with(|details| {
-            details.failed = self.metadata.get(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default();
-            details.local.has_failed = true;
-            // A saved list has the health that this failure caused.
-            details.local.is_reported_down = !instance.healthy && details.local.presence != Presence::Saved;
-        })
+    /// Returns the revisions of the check under which its failure may hide the instance.
+    pub(crate) fn failed_revisions(&self) -> Revisions {
+        self.metadata.get(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default()
     }
 
-    /// Returns `instance` with the overlay applied. Facts that a client or an operator set are left out.
+    /// Returns `instance` with the values of this overlay, but without the results of its check.
     pub fn apply(&self, instance: &Instance) -> Instance {
         let mut merged = instance.clone();
-        // A persistent instance has its own health, and may have replaced an ephemeral one that failed.
-        if instance.ephemeral {
-            merged.healthy &= !self.is_failed();
-            merged.check = self.check_record(instance);
-        }
         merged.enabled = self.effective_enabled().unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
-        if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {
-            let visible = self.metadata.iter().filter(|(key, _)| !VERDICT_KEYS.contains(key));
-            let claimed = instance.metadata.iter().chain(visible).filter(|(key, _)| !facts::is_reserved(key));
-            merged.metadata = claimed.chain(self.facts.iter()).collect();
+        let mut visible = self.metadata.iter().filter(|(key, _)| !VERDICT_KEYS.contains(key)).peekable();
+        if visible.peek().is_some() {
+            merged.metadata = instance.metadata.iter().chain(visible).collect();
         }
         merged
     }

@@ -3,7 +3,8 @@
 //! A new list shares all nodes with the previous one except those on the path to the change. A change copies
 //! about fifty pointers in a service of 20,000 instances.
 
-use crate::instance::{Instance, InstanceSortKey};
+use crate::instance::InstanceSortKey;
+use crate::listed::Listed;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct InstanceList {
 /// Only a leaf that is the root may be empty.
 #[derive(Clone, Debug)]
 enum TreeNode {
-    Leaf(Arc<[Arc<Instance>]>),
+    Leaf(Arc<[Listed]>),
     /// With the number of its instances, which fits beside the tag and so takes no memory.
     Branch(Arc<[TreeNode]>, u32),
 }
@@ -37,7 +38,7 @@ fn spliced<T: Clone>(all: &[T], removed: Range<usize>, new: impl IntoIterator<It
 }
 
 /// Returns the range of the instance in a leaf, or an empty range at its insertion point.
-fn leaf_range(instances: &[Arc<Instance>], key: InstanceSortKey<'_>) -> Range<usize> {
+fn leaf_range(instances: &[Listed], key: InstanceSortKey<'_>) -> Range<usize> {
     instances
         .binary_search_by(|instance| instance.sort_key().cmp(&key))
         .map_or_else(|at| at..at, |at| at..at + 1)
@@ -68,7 +69,7 @@ impl TreeNode {
         }
     }
 
-    fn first(&self) -> &Instance {
+    fn first(&self) -> &Listed {
         match self {
             Self::Leaf(instances) => &instances[0],
             Self::Branch(children, _) => children[0].first(),
@@ -83,7 +84,7 @@ impl TreeNode {
         })
     }
 
-    fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
+    fn get(&self, key: InstanceSortKey<'_>) -> Option<&Listed> {
         match self {
             Self::Leaf(instances) => instances[leaf_range(instances, key)].first(),
             Self::Branch(children, _) => children[child_index(children, key)].get(key),
@@ -91,7 +92,7 @@ impl TreeNode {
     }
 
     /// Returns the first instance at or after the key.
-    fn ceiling(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
+    fn ceiling(&self, key: InstanceSortKey<'_>) -> Option<&Listed> {
         match self {
             Self::Leaf(instances) => instances.get(leaf_range(instances, key).start),
             Self::Branch(children, _) => {
@@ -101,7 +102,7 @@ impl TreeNode {
     }
 
     /// Returns a copy with the entry replaced, which may be empty or too wide, and the previous entry.
-    fn with(&self, key: InstanceSortKey<'_>, new: Option<Arc<Instance>>) -> (Self, Option<Arc<Instance>>) {
+    fn with(&self, key: InstanceSortKey<'_>, new: Option<Listed>) -> (Self, Option<Listed>) {
         match self {
             Self::Leaf(instances) => {
                 let at = leaf_range(instances, key);
@@ -123,7 +124,7 @@ impl TreeNode {
 
 impl InstanceList {
     /// Keeps the first instance of each key. The second list holds the keys that had duplicates.
-    pub(crate) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
+    pub(crate) fn deduplicate(mut all: Vec<Listed>) -> (Self, Self) {
         all.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         let groups = all.chunk_by(|a, b| a.sort_key() == b.sort_key());
         let nth = |at: usize| groups.clone().filter_map(|group| group.get(at)).cloned().collect();
@@ -177,12 +178,12 @@ impl InstanceList {
         }
     }
 
-    pub(crate) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
+    pub(crate) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Listed> {
         self.root.get(key)
     }
 
-    /// Returns the instance with this [`Instance::metadata_id`].
-    pub(crate) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
+    /// Returns the instance with this [`Instance::metadata_id`](crate::Instance::metadata_id).
+    pub(crate) fn get_by_id(&self, id: &str) -> Option<&Listed> {
         let (address, cluster) = id.rsplit_once(':')?;
         let (ip, port) = address.rsplit_once(':')?;
         self.get((ip, port.parse().ok()?, cluster))
@@ -194,11 +195,7 @@ impl InstanceList {
     }
 
     /// Inserts or removes the instance with this key, and returns the previous one.
-    pub(crate) fn put(
-        &mut self,
-        key: InstanceSortKey<'_>,
-        new: Option<Arc<Instance>>,
-    ) -> Option<Arc<Instance>> {
+    pub(crate) fn put(&mut self, key: InstanceSortKey<'_>, new: Option<Listed>) -> Option<Listed> {
         let (mut root, previous) = self.root.with(key, new);
         while let TreeNode::Branch(children, _) = &root
             && let [only] = &**children
@@ -211,14 +208,14 @@ impl InstanceList {
 }
 
 /// An instance before and after a change; `None` where it does not exist.
-pub type InstanceDiff<'a> = (Option<&'a Arc<Instance>>, Option<&'a Arc<Instance>>);
+pub type InstanceDiff<'a> = (Option<&'a Listed>, Option<&'a Listed>);
 
 /// The unvisited part of a list, with the next entry last.
 struct Cursor<'a>(Vec<CursorEntry<'a>>);
 
 enum CursorEntry<'a> {
     Node(&'a TreeNode),
-    Instance(&'a Arc<Instance>),
+    Instance(&'a Listed),
 }
 
 impl<'a> Cursor<'a> {
@@ -243,7 +240,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes the next entry if it is an instance, and opens it if it is a node.
-    fn step(&mut self) -> Option<&'a Arc<Instance>> {
+    fn step(&mut self) -> Option<&'a Listed> {
         match self.0.pop()? {
             CursorEntry::Instance(instance) => return Some(instance),
             CursorEntry::Node(TreeNode::Leaf(all)) => {
@@ -256,13 +253,12 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    /// Skips the next entry of both cursors if it is the same allocation.
+    /// Skips the next node of both cursors if it is the same allocation.
     fn skip_shared(&mut self, other: &mut Self) -> bool {
         use {CursorEntry::Node, TreeNode::Branch, TreeNode::Leaf};
         let is_shared = match (self.0.last(), other.0.last()) {
             (Some(Node(Leaf(a))), Some(Node(Leaf(b)))) => Arc::ptr_eq(a, b),
             (Some(Node(Branch(a, _))), Some(Node(Branch(b, _)))) => Arc::ptr_eq(a, b),
-            (Some(CursorEntry::Instance(a)), Some(CursorEntry::Instance(b))) => Arc::ptr_eq(a, b),
             _ => false,
         };
         if is_shared {
@@ -274,8 +270,8 @@ impl<'a> Cursor<'a> {
 }
 
 /// The input must be sorted and free of duplicate keys.
-impl From<Vec<Arc<Instance>>> for InstanceList {
-    fn from(all: Vec<Arc<Instance>>) -> Self {
+impl From<Vec<Listed>> for InstanceList {
+    fn from(all: Vec<Listed>) -> Self {
         let mut level: Vec<TreeNode> =
             all.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::Leaf(chunk.into())).collect();
         while level.len() > 1 {
@@ -285,8 +281,8 @@ impl From<Vec<Arc<Instance>>> for InstanceList {
     }
 }
 
-impl FromIterator<Arc<Instance>> for InstanceList {
-    fn from_iter<T: IntoIterator<Item = Arc<Instance>>>(all: T) -> Self {
+impl FromIterator<Listed> for InstanceList {
+    fn from_iter<T: IntoIterator<Item = Listed>>(all: T) -> Self {
         all.into_iter().collect::<Vec<_>>().into()
     }
 }
@@ -298,7 +294,7 @@ impl PartialEq for InstanceList {
 }
 
 impl<'a> IntoIterator for &'a InstanceList {
-    type Item = &'a Arc<Instance>;
+    type Item = &'a Listed;
     type IntoIter = Iter<'a>;
 
     fn into_iter(self) -> Iter<'a> {
@@ -311,7 +307,7 @@ impl<'a> IntoIterator for &'a InstanceList {
 pub struct Iter<'a> {
     /// Unvisited children at each level, from the root down.
     branches: Vec<std::slice::Iter<'a, TreeNode>>,
-    leaf: std::slice::Iter<'a, Arc<Instance>>,
+    leaf: std::slice::Iter<'a, Listed>,
     remaining: usize,
 }
 
@@ -325,9 +321,9 @@ impl<'a> Iter<'a> {
 }
 
 impl<'a> Iterator for Iter<'a> {
-    type Item = &'a Arc<Instance>;
+    type Item = &'a Listed;
 
-    fn next(&mut self) -> Option<&'a Arc<Instance>> {
+    fn next(&mut self) -> Option<&'a Listed> {
         loop {
             if let Some(instance) = self.leaf.next() {
                 self.remaining -= 1;
@@ -350,19 +346,20 @@ impl ExactSizeIterator for Iter<'_> {}
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Instance;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
     impl std::ops::Index<usize> for InstanceList {
-        type Output = Arc<Instance>;
+        type Output = Listed;
 
-        fn index(&self, at: usize) -> &Arc<Instance> {
+        fn index(&self, at: usize) -> &Listed {
             self.iter().nth(at).unwrap()
         }
     }
 
-    fn at(port: u16) -> Arc<Instance> {
-        Arc::new(Instance::new("127.0.0.1", port))
+    fn at(port: u16) -> Listed {
+        Instance::new("127.0.0.1", port).into()
     }
 
     proptest! {
@@ -384,7 +381,7 @@ mod tests {
                     let previous = if insert { map.insert(instance.port, instance.clone()) } else { map.remove(&instance.port) };
                     prop_assert_eq!(list.put(instance.sort_key(), insert.then(|| instance.clone())), previous);
                 }
-                prop_assert!(list.iter().map(Arc::as_ptr).eq(map.values().map(Arc::as_ptr)));
+                prop_assert!(list.iter().zip(map.values()).all(|(a, b)| Arc::ptr_eq(a.rendered(), b.rendered())));
                 prop_assert_eq!(list.len(), map.len());
                 prop_assert!(before.iter().eq(previous_map.values()), "an earlier list is unchanged");
             }
@@ -399,7 +396,7 @@ mod tests {
         }
         let mut after = before.clone();
         after.put(at(5_000).sort_key(), None);
-        let copied = after.iter().filter(|instance| Arc::strong_count(instance) > 1).count();
+        let copied = after.iter().filter(|instance| Arc::strong_count(instance.rendered()) > 1).count();
         assert!((1..MAX_NODE_WIDTH).contains(&copied), "{copied}");
     }
 
@@ -407,7 +404,7 @@ mod tests {
     fn first_duplicate_is_listed() {
         let first = at(2);
         let (shown, contested) = InstanceList::deduplicate(vec![first.clone(), at(1), at(2), at(2)]);
-        assert!(shown.iter().eq(&[at(1), at(2)]) && Arc::ptr_eq(&shown[1], &first));
+        assert!(shown.iter().eq(&[at(1), at(2)]) && Arc::ptr_eq(shown[1].rendered(), first.rendered()));
         assert!(contested.iter().eq(&[at(2)]));
     }
 
@@ -424,7 +421,7 @@ mod tests {
             for _ in 0..next(if round % 10 == 0 { 400 } else { 6 }) {
                 let instance = Instance { healthy: next(2) == 0, ..Instance::new("127.0.0.1", next(900)) };
                 let is_kept = next(300) >= round;
-                list.put(instance.sort_key(), is_kept.then(|| Arc::new(instance.clone())));
+                list.put(instance.sort_key(), is_kept.then(|| instance.clone().into()));
             }
             let at =
                 |port| (before.get(("127.0.0.1", port, "DEFAULT")), list.get(("127.0.0.1", port, "DEFAULT")));

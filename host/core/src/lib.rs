@@ -25,8 +25,8 @@ mod ignored_settings;
 pub mod import;
 pub mod incidents;
 pub mod instance;
-pub mod instance_health;
 mod instance_list;
+pub mod listed;
 mod metadata;
 pub mod migration;
 pub mod name_rules;
@@ -56,4 +56,5 @@ mod wildcard;
 
 pub use ids::{ClientId, ServiceKey};
 pub use instance::{Instance, Metadata, Overlay};
+pub use listed::Listed;
 pub use time::Millis;

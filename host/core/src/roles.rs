@@ -1,8 +1,7 @@
 //! The fact `role`, which tells the primary of a service from its replicas. The rules apply to any check that
 //! reports it.
 
-use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, ROLE, UNKNOWN_ROLE};
-use crate::instance::{Instance, Metadata};
+use crate::facts::{self, PRIMARY, ROLE, UNKNOWN_ROLE};
 use crate::plugin::{Outcome, Verdict};
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +23,7 @@ pub enum Role {
 
 impl Role {
     /// Case does not matter, as in the DNS name that selects a role.
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         (text != UNKNOWN_ROLE)
             .then(|| if text.eq_ignore_ascii_case(PRIMARY) { Self::Primary } else { Self::Replica })
     }
@@ -32,16 +31,6 @@ impl Role {
     /// Returns the role that a conclusive verdict reports.
     pub fn of(verdict: &Verdict) -> Option<Self> {
         if is_second_primary(verdict) { Some(Self::Primary) } else { Self::parse(reported(verdict)?) }
-    }
-
-    /// Returns the role that is published in an instance's metadata.
-    pub fn published(metadata: &Metadata) -> Option<Self> {
-        Self::parse(metadata.get(KEY_ROLE)?)
-    }
-
-    /// Returns the role in which an instance with this metadata has failed.
-    pub fn rejected(metadata: &Metadata) -> Option<Self> {
-        Self::parse(metadata.get(KEY_REJECTED_ROLE)?)
     }
 }
 
@@ -60,14 +49,4 @@ pub fn reported(verdict: &Verdict) -> Option<&str> {
 pub fn rejected(verdict: &Verdict) -> Option<&str> {
     let is_lagging = || REPLICATION_SUFFIXES.iter().any(|suffix| verdict.code.ends_with(suffix));
     reported(verdict).filter(|_| verdict.outcome.is_failure() && !is_lagging())
-}
-
-/// Returns whether clients get an instance as a primary, even if its check has stopped giving verdicts.
-pub(crate) fn is_listed_primary(instance: &Instance) -> bool {
-    instance.enabled && instance.healthy && Role::published(&instance.metadata) == Some(Role::Primary)
-}
-
-/// Returns whether a listed instance is a primary that clients may use, and that its check confirms.
-pub(crate) fn is_confirmed_primary(instance: &Instance) -> bool {
-    is_listed_primary(instance) && instance.metadata.get(KEY_STALE).is_none()
 }

@@ -210,7 +210,7 @@ impl TestNode {
             let shown = self.published.get(&key).into_iter().flat_map(|snapshot| &snapshot.instances);
             let has_overlays = self.rows.overlays_of(&key).is_ok_and(|all| !all.is_empty());
             for shown in shown.filter(|_| !has_overlays) {
-                let is_current = publishers.iter().any(|view| view.instance == *shown);
+                let is_current = publishers.iter().any(|view| view.instance == *shown.rendered());
                 assert!(is_current, "{key}: no client publishes {shown:?}: {publishers:?}");
             }
             assert_eq!(self.published.contains_key(&key), self.naming.service_exists(&key), "{key}");
@@ -241,7 +241,8 @@ impl TestNode {
     /// Returns the persistent data as readers see it.
     fn durable_view(&self) -> BTreeMap<ServiceKey, DurableView> {
         let view = |snapshot: &Arc<ServiceSnapshot>| {
-            let persistent = snapshot.instances.iter().filter(|i| !i.ephemeral).cloned().collect();
+            let persistent =
+                snapshot.instances.iter().filter(|i| !i.ephemeral).map(|i| i.rendered().clone()).collect();
             (snapshot.key.clone(), (snapshot.metadata.clone(), persistent))
         };
         let all = self.published.values().map(view);

@@ -14,7 +14,12 @@ fn snapshot() -> impl Strategy<Value = ServiceSnapshot> {
     (prop::collection::vec(instance, 0..24), threshold).prop_map(|(instances, threshold)| {
         let generated = instances.into_iter().zip(1..).map(|((cluster, healthy, enabled), port)| {
             let cluster = CLUSTERS[cluster].into();
-            Arc::new(Instance { cluster, healthy, enabled, ..Instance::new("10.0.0.5", port) })
+            muster_core::Listed::from(Instance {
+                cluster,
+                healthy,
+                enabled,
+                ..Instance::new("10.0.0.5", port)
+            })
         });
         let metadata = threshold.map(|protect_threshold| {
             Arc::new(ServiceMetadata { protect_threshold, ..ServiceMetadata::default() })

@@ -49,15 +49,18 @@ fn history_bytes(per_service: u16) -> usize {
         for number in 0..100_000 / u32::from(per_service) {
             let key = ServiceKey::new("prod", "", &format!("service-{generation}-{number}"));
             let instances = |healthy| {
-                (0..per_service)
-                    .map(move |port| Arc::new(Instance { healthy, ..Instance::new("127.100.100.100", port) }))
+                (0..per_service).map(move |port| {
+                    muster_core::Listed::from(Instance { healthy, ..Instance::new("127.100.100.100", port) })
+                })
             };
             let snapshot = |healthy| ServiceSnapshot {
                 instances: instances(healthy).collect(),
                 ..ServiceSnapshot::empty(key.clone(), 1)
             };
-            let lost =
-                instances(false).filter(|_| state.is_none()).map(|lost| (lost, Cause::Connection)).collect();
+            let lost = instances(false)
+                .filter(|_| state.is_none())
+                .map(|lost| (lost.rendered().clone(), Cause::Connection))
+                .collect();
             let update = ServiceUpdate { snapshot: state.map(snapshot).map(Arc::new), lost };
             let reason = |_: &Instance| Some(Reason::new("http.body", &message));
             tracker.observe(Millis(1), (&key, &update), reason, &mut history);

@@ -7,7 +7,7 @@ use crate::zone::{Outcome, Transport, Zone};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_core::naming::{Calls, ServiceSnapshot};
-use muster_core::{Instance, Millis};
+use muster_core::{Listed, Millis};
 use muster_registry::lists::ListBuilder;
 use muster_registry::naming::{NameMatch, PublishedServices};
 use muster_settings::Settings;
@@ -167,7 +167,7 @@ impl DnsResponder {
     }
 
     /// Returns the instances that an SDK would choose from.
-    fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
+    fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Listed> {
         let query = self.lists.query("", false);
         let snapshot = snapshot.list_for(&query);
         let decision = snapshot.decide(&query);

@@ -1,7 +1,7 @@
 //! The data sources of the zone, and the resolution of hosts to addresses.
 
 use crate::records::{self, Host};
-use muster_core::Instance;
+use muster_core::Listed;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ const MAX_FOLLOWED_INSTANCES: usize = 16_384;
 #[derive(Clone, Debug)]
 pub enum Lookup {
     /// The name exists, with these instances to serve.
-    Found(Vec<Arc<Instance>>),
+    Found(Vec<Listed>),
     /// Several services have this name.
     Ambiguous,
     /// The name does not exist.
@@ -92,7 +92,7 @@ impl<'a> AddressSearch<'a> {
         found
     }
 
-    fn follow(&mut self, labels: &[String]) -> Vec<Arc<Instance>> {
+    fn follow(&mut self, labels: &[String]) -> Vec<Listed> {
         match (self.followed < MAX_FOLLOWED_INSTANCES).then(|| (self.find)(labels)) {
             Some(Lookup::Found(instances)) => {
                 self.followed += instances.len().max(1);

@@ -176,7 +176,7 @@ mod tests {
 
     fn snapshot(clusters: usize, unhealthy: usize) -> ServiceSnapshot {
         let instance = |index: usize| {
-            Arc::new(Instance {
+            muster_core::Listed::from(Instance {
                 cluster: format!("C{}", index % clusters).into(),
                 healthy: index >= unhealthy,
                 enabled: index % 7 != 6,

@@ -4,11 +4,10 @@
 //! clients drop a list whose `lastRefTime` is older than the one they hold.
 
 use bytes::Bytes;
-use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
-use muster_core::{Millis, ServiceKey};
+use muster_core::instance::{KEY_ID_GENERATOR, Metadata};
+use muster_core::{Listed, Millis, ServiceKey};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
-use std::sync::Arc;
 
 /// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
 const DEFAULT_ID_GENERATOR: &str = "simple";
@@ -48,7 +47,7 @@ pub(crate) struct Host<'a> {
 }
 
 impl<'a> Host<'a> {
-    pub(crate) fn new(instance: &'a Instance, service: &'a ServiceKey, all_healthy: bool) -> Self {
+    pub(crate) fn new(instance: &'a Listed, service: &'a ServiceKey, all_healthy: bool) -> Self {
         let healthy = instance.is_shown_healthy(all_healthy);
         Self {
             instance_id: instance.instance_id(service),
@@ -90,8 +89,8 @@ pub struct Hosts<'a> {
     /// The service.
     pub service: &'a ServiceKey,
     /// The instances, in the order they are written.
-    pub instances: &'a [Arc<Instance>],
-    /// Whether the protection threshold was reached; see [`Instance::is_shown_healthy`].
+    pub instances: &'a [Listed],
+    /// Whether the protection threshold was reached; see [`Listed::is_shown_healthy`].
     pub all_healthy: bool,
 }
 
@@ -103,7 +102,7 @@ impl Serialize for Hosts<'_> {
 }
 
 /// Encodes `[…]}`: the hosts and the closing brace of the ServiceInfo.
-pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: bool, keys: KeySet) -> Bytes {
+pub fn hosts(service: &ServiceKey, instances: &[Listed], all_healthy: bool, keys: KeySet) -> Bytes {
     let mut encoded = Vec::with_capacity(64 + instances.len() * 420);
     let hosts = instances.iter().map(|instance| Host::new(instance, service, all_healthy).with_keys(keys));
     if serde_json::Serializer::new(&mut encoded).collect_seq(hosts).is_err() {
@@ -211,6 +210,7 @@ pub(crate) fn push_key(service: &ServiceKey) -> muster_protocols::grpc::PushKey 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_core::Instance;
     use serde_json::{Value, json};
 
     fn encoded(instance: Instance, all_healthy: bool) -> Value {
@@ -224,7 +224,7 @@ mod tests {
             protected: all_healthy,
         };
         head.write(true, &mut text);
-        text.extend_from_slice(&hosts(&service, &[Arc::new(instance)], all_healthy, KeySet::AllVersions));
+        text.extend_from_slice(&hosts(&service, &[Listed::from(instance)], all_healthy, KeySet::AllVersions));
         serde_json::from_slice(&text).unwrap()
     }
 
@@ -281,7 +281,8 @@ mod tests {
     #[test]
     fn weights_are_written_with_a_decimal() {
         let service = ServiceKey::new("", "", "orders");
-        let text = hosts(&service, &[Arc::new(Instance::new("10.0.0.5", 8080))], false, KeySet::AllVersions);
+        let text =
+            hosts(&service, &[Listed::from(Instance::new("10.0.0.5", 8080))], false, KeySet::AllVersions);
         assert!(String::from_utf8_lossy(&text).contains("\"weight\":1.0,"));
     }
 

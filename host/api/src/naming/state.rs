@@ -5,7 +5,7 @@ use crate::common::{MissingMember, ServiceParams, is_default};
 use muster_core::check_state::CheckState;
 use muster_core::concern::{Concern, ConcernKind};
 use muster_core::instance::{Instance, Overlay};
-use muster_core::instance_health::Health;
+use muster_core::listed::{Health, Listed};
 use muster_core::naming::{PrimaryStatus, ServiceSnapshot};
 
 types! {
@@ -181,7 +181,7 @@ impl InstanceHealth {
 }
 
 impl CheckProgress {
-    pub fn of(service: &ServiceSnapshot, instance: &Instance, concerns: Vec<Concern>) -> Self {
+    pub fn of(service: &ServiceSnapshot, instance: &Listed, concerns: Vec<Concern>) -> Self {
         let health = instance.health();
         let held_back = service.is_held_back(instance);
         let listed = (instance.enabled && !held_back).then_some(health);

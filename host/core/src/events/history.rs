@@ -13,6 +13,7 @@ use super::track::{Counts, HealthState, Track};
 use crate::hash::KeyedState;
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
+use crate::listed::Listed;
 use crate::retirement::Retirement;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
@@ -280,7 +281,7 @@ impl HealthHistory {
     }
 
     /// Describes an instance that does not work. If that has yet to be recorded, it begins `now`.
-    pub(crate) fn outage(&self, now: Millis, service: &ServiceKey, instance: &Instance) -> Outage {
+    pub(crate) fn outage(&self, now: Millis, service: &ServiceKey, instance: &Listed) -> Outage {
         let key = self.instance_key(service, instance);
         let track = self.instances.get(key);
         let since = track.since().filter(|_| track.state() == HealthState::Unhealthy);
@@ -301,7 +302,7 @@ impl HealthHistory {
     }
 
     /// Records that an instance in service was `lost`, or else has left service in order.
-    pub(super) fn depart(&mut self, now: Millis, service: &ServiceKey, old: &Instance, lost: Option<Cause>) {
+    pub(super) fn depart(&mut self, now: Millis, service: &ServiceKey, old: &Listed, lost: Option<Cause>) {
         let service_key = self.service_key(service);
         let key = self.instance_key(service, old);
         let may_undo = lost.is_none() || old.check.is_newcomer();

@@ -3,7 +3,7 @@
 use super::reasons::Reason;
 use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance, Metadata};
-use crate::instance_health::Health;
+use crate::listed::{Health, Listed};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,7 @@ pub struct Outage {
 
 impl Outage {
     /// Describes an unhealthy instance as far as its state tells.
-    pub(super) fn new(service: &ServiceKey, instance: &Instance, since: Millis) -> Self {
+    pub(super) fn new(service: &ServiceKey, instance: &Listed, since: Millis) -> Self {
         let cause = match instance.health() {
             Health::ReportedDown if instance.ephemeral => Cause::Heartbeat,
             Health::Failing | Health::Standby => Cause::Check,
@@ -64,7 +64,7 @@ impl Outage {
         };
         Self {
             service: service.clone(),
-            address: instance.into(),
+            address: InstanceAddress::from(&**instance),
             metadata: bounded(&instance.metadata),
             since,
             is_exact: true,

@@ -1,7 +1,7 @@
 //! The ways in which a service stops, in virtual time.
 
 use super::*;
-use crate::check_state::{Coverage, Newcomer};
+use crate::check_state::{Coverage, Newcomer, Revisions};
 use crate::instance::Cause;
 use crate::naming::ServiceState::{Down, Idle, Starting, Working};
 use crate::naming::{ServiceSnapshot, ServiceState};
@@ -21,14 +21,13 @@ fn working(port: u16) -> Instance {
 }
 
 fn failing(port: u16) -> Instance {
-    let check = working(port).check.with(|check| check.local.has_failed = true);
+    let check = working(port).check.with(|check| check.failed = Revisions::parse("a"));
     Instance { healthy: false, check, ..working(port) }
 }
 
 /// Returns an instance whose heartbeats have stopped.
 fn silent(port: u16) -> Instance {
-    let check = working(port).check.with(|check| check.local.is_reported_down = true);
-    Instance { healthy: false, check, ..working(port) }
+    Instance { healthy: false, ..working(port) }
 }
 
 /// Returns a newcomer under `--readiness` that answers 503.
@@ -68,7 +67,7 @@ impl Story {
     }
 
     fn snapshot(&self) -> Arc<ServiceSnapshot> {
-        let instances = self.instances.iter().cloned().map(Arc::new).collect();
+        let instances = self.instances.iter().cloned().map(Into::into).collect();
         let metadata = Some(Arc::new(self.metadata.clone()));
         Arc::new(ServiceSnapshot { instances, metadata, ..ServiceSnapshot::empty(key(), 1) })
     }

@@ -5,11 +5,9 @@ use super::kind::EventKind;
 use super::reasons::Reason;
 use super::track::Counts;
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::Instance;
+use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
-use crate::roles::Role;
 use crate::time::Millis;
-use std::sync::Arc;
 
 /// Maximum number of primaries that an event names.
 const MAX_NAMED: usize = 5;
@@ -53,7 +51,6 @@ impl PrimaryTracker {
 
 /// Returns whether a newly declared service may lack a primary only because it is still being set up.
 fn awaits_first_checks(snapshot: &ServiceSnapshot) -> bool {
-    let is_unchecked =
-        |instance: &Arc<Instance>| instance.healthy && Role::published(&instance.metadata).is_none();
+    let is_unchecked = |instance: &Listed| instance.healthy && instance.role().is_none();
     snapshot.instances.is_empty() || snapshot.instances.iter().any(is_unchecked)
 }

@@ -10,7 +10,7 @@ use super::reasons::Reason;
 use super::track::{Counts, HealthState};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
-use crate::instance_health::Health;
+use crate::listed::{Health, Listed};
 use crate::naming::{HealthCounts, InstanceList, LapseOutcome, LapseReport, ServiceSnapshot, ServiceState};
 use crate::time::Millis;
 use std::collections::BTreeMap;
@@ -149,8 +149,7 @@ impl ServiceTracker {
         let lost: BTreeMap<_, _> =
             update.lost.iter().map(|(lost, cause)| (lost.sort_key(), *cause)).collect();
         let founded_at = if old_list.is_empty() { now } else { before.founded_at };
-        let is_in_service =
-            |side: &Option<&Arc<Instance>>| side.is_some_and(|instance| instance.is_in_service());
+        let is_in_service = |side: &Option<&Listed>| side.is_some_and(|instance| instance.is_in_service());
         // Departures come first, so that an arrival replaces them rather than an earlier loss.
         for (old, new) in differences.iter().filter(|(old, new)| is_in_service(old) && !is_in_service(new)) {
             let Some(old) = old else { continue };
@@ -203,7 +202,7 @@ impl ServiceTracker {
 /// meanwhile, which says nothing about how they had been working.
 fn silence(instances: &InstanceList) -> Millis {
     let is_silent =
-        |one: &&Arc<Instance>| one.is_in_service() && one.ephemeral && one.health() == Health::ReportedDown;
+        |one: &&Listed| one.is_in_service() && one.ephemeral && one.health() == Health::ReportedDown;
     instances.iter().filter(is_silent).map(|one| one.delete_timeout()).max().unwrap_or_default()
 }
 
@@ -234,7 +233,7 @@ struct Pass<'a> {
 }
 
 /// Returns whether an instance shows that an outage is over. A checked one does so only through a pass.
-fn is_confirmed(instance: &Instance) -> bool {
+fn is_confirmed(instance: &Listed) -> bool {
     instance.health() == Health::Working
 }
 
@@ -259,7 +258,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn add(&mut self, instance: &Arc<Instance>) {
+    fn add(&mut self, instance: &Listed) {
         self.push(EventKind::InstanceAdded, self.subject(instance));
         let track = self.history.instance_mut(self.service, instance);
         track.has_never_worked = !instance.healthy;
@@ -273,8 +272,8 @@ impl<'a> Pass<'a> {
 
     fn update(
         &mut self,
-        old: &Arc<Instance>,
-        new: &Arc<Instance>,
+        old: &Listed,
+        new: &Listed,
         check_reason: &mut impl FnMut(&Instance) -> Option<Reason>,
     ) {
         if old.healthy != new.healthy {
@@ -300,12 +299,15 @@ impl<'a> Pass<'a> {
             (EventKind::InstanceChanged, settings(old) != settings(new)),
         ] {
             if has_changed {
-                self.push(kind, InstanceEvent { previous: Some(old.clone()), ..self.subject(new) });
+                self.push(
+                    kind,
+                    InstanceEvent { previous: Some(old.rendered().clone()), ..self.subject(new) },
+                );
             }
         }
     }
 
-    fn remove(&mut self, instance: &Arc<Instance>, lost: Option<Cause>) {
+    fn remove(&mut self, instance: &Listed, lost: Option<Cause>) {
         match lost {
             Some(cause) if instance.healthy => self.set_health(instance, false, cause, None),
             Some(cause) => self.log(Some(instance), HealthState::Unknown, cause, None),
@@ -317,7 +319,7 @@ impl<'a> Pass<'a> {
         self.push(EventKind::InstanceRemoved, InstanceEvent { cause, ..self.subject(instance) });
     }
 
-    fn set_health(&mut self, instance: &Arc<Instance>, healthy: bool, cause: Cause, reason: Option<Reason>) {
+    fn set_health(&mut self, instance: &Listed, healthy: bool, cause: Cause, reason: Option<Reason>) {
         let (kind, state) = match healthy {
             true => (EventKind::InstanceHealthy, HealthState::Healthy),
             false => (EventKind::InstanceUnhealthy, HealthState::Unhealthy),
@@ -405,9 +407,9 @@ impl<'a> Pass<'a> {
         self.history.log(self.service, Transition { at, instance, state, cause, reason, counts, before });
     }
 
-    fn subject(&self, instance: &Arc<Instance>) -> InstanceEvent {
+    fn subject(&self, instance: &Listed) -> InstanceEvent {
         let service = self.service.clone();
-        let instance = instance.clone();
+        let instance = instance.rendered().clone();
         InstanceEvent { service, instance, previous: None, counts: self.counts, cause: None, reason: None }
     }
 

@@ -19,7 +19,7 @@ fn instance(port: u16, healthy: bool) -> Instance {
 }
 
 fn snapshot(key: ServiceKey, instances: &[Instance]) -> Arc<ServiceSnapshot> {
-    let instances = instances.iter().cloned().map(Arc::new).collect();
+    let instances = instances.iter().cloned().map(Into::into).collect();
     Arc::new(ServiceSnapshot { instances, ..ServiceSnapshot::empty(key, 1) })
 }
 
@@ -245,7 +245,7 @@ fn service_that_declares_a_single_primary_reports_none_and_several() {
         let instances = [1, 2].into_iter().zip(roles).map(|(port, role)| {
             let pairs = role.split(' ').zip(["muster.fact.role", "muster.facts.stale"]);
             let metadata = pairs.filter(|_| !role.is_empty()).map(|(value, key)| (key, value)).collect();
-            Arc::new(Instance { metadata, ..instance(port, true) })
+            Instance { metadata, ..instance(port, true) }.into()
         });
         let metadata = Metadata::from_iter([("muster.single-primary", is_declared.to_string())]);
         let metadata = Some(Arc::new(crate::service::ServiceMetadata { metadata, ..Default::default() }));

@@ -1,7 +1,6 @@
 //! 24 hours of one subject's health in 32 bytes.
 
-use crate::instance::Instance;
-use crate::instance_health::Health;
+use crate::listed::{Health, Listed};
 use crate::naming::ServiceState;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -32,7 +31,7 @@ pub enum HealthState {
 }
 
 impl HealthState {
-    pub(super) fn of(instance: &Instance) -> Self {
+    pub(super) fn of(instance: &Listed) -> Self {
         match instance.health() {
             Health::Standby => Self::Unknown,
             Health::ReportedDown | Health::Failing => Self::Unhealthy,
@@ -70,9 +69,9 @@ pub struct Counts {
 
 impl Counts {
     /// Counts `instances`.
-    pub fn of<'a>(instances: impl IntoIterator<Item = &'a std::sync::Arc<Instance>>) -> Self {
+    pub fn of<'a>(instances: impl IntoIterator<Item = &'a Listed>) -> Self {
         let mut counts = Self::default();
-        let is_counted = |one: &Instance| one.enabled && !matches!(one.health(), Health::Starting { .. });
+        let is_counted = |one: &Listed| one.enabled && !matches!(one.health(), Health::Starting { .. });
         for instance in instances.into_iter().filter(|instance| is_counted(instance)) {
             counts.total += 1;
             counts.healthy += u32::from(instance.healthy);

@@ -8,7 +8,8 @@ use crate::events::{
 };
 use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::{Cause, Instance};
+use crate::instance::Cause;
+use crate::listed::Listed;
 use crate::naming::{ServiceSnapshot, ServiceState, SubscribedApplications};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -105,11 +106,11 @@ impl ServiceSituation {
         !self.outages.is_empty() || !self.replaced.is_empty()
     }
 
-    pub(super) fn working(&self) -> impl Iterator<Item = &Arc<Instance>> {
+    pub(super) fn working(&self) -> impl Iterator<Item = &Listed> {
         self.snapshot.instances.iter().filter(|one| one.is_in_service() && one.health().is_presumed_working())
     }
 
-    fn listed(&self, address: &InstanceAddress) -> Option<&Arc<Instance>> {
+    fn listed(&self, address: &InstanceAddress) -> Option<&Listed> {
         self.snapshot.find(&address.ip, address.port, &address.cluster)
     }
 

@@ -103,7 +103,8 @@ impl Night {
     }
 
     fn snapshot(&self, service: usize) -> Arc<ServiceSnapshot> {
-        let mut instances: Vec<_> = self.services[service].values().cloned().map(Arc::new).collect();
+        let mut instances: Vec<crate::Listed> =
+            self.services[service].values().cloned().map(Into::into).collect();
         instances.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         Arc::new(ServiceSnapshot { instances: instances.into(), ..ServiceSnapshot::empty(key(service), 1) })
     }

@@ -6,7 +6,7 @@ use crate::check_state::{CheckDetails, CheckRecord, CheckUpdate, Finding, Newcom
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
-use crate::instance_health::Health;
+use crate::listed::{Health, Listed};
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -24,8 +24,7 @@ impl Naming {
     ) -> CheckRecord {
         let subject = Subject { service: self.registry.view(service), instance };
         let Some(coverage) = self.checks.coverage(subject, is_batch) else { return CheckRecord::default() };
-        let is_reported_down =
-            |listed: &Instance| listed.ephemeral && listed.health() == Health::ReportedDown;
+        let is_reported_down = |listed: &Listed| listed.ephemeral && listed.health() == Health::ReportedDown;
         let listed = self.registry.find_listed(service, instance).filter(|one| !is_reported_down(one));
         let mut details = CheckDetails::default();
         if let Some(listed) = listed {

@@ -236,11 +236,9 @@ impl Naming {
         self.revision += 1;
         self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
-        let snapshot = self.registry.list(service, self.checks.masks(service)).map(|instances| {
-            let instances = match self.checks.primary_rules(service) {
-                Some(rules) => rules.apply_to_all(&instances),
-                None => instances,
-            };
+        let primary = self.checks.primary_rules(service);
+        let instances = self.registry.list(service, self.checks.masks(service), primary.as_ref());
+        let snapshot = instances.map(|instances| {
             let seeds = &self.registry.last_known.seeds;
             let notes =
                 self.checks.notes(service).with_linked(seeds.current(service), seeds.expiring(service));

@@ -4,11 +4,9 @@
 //! [in service](Instance::is_in_service) count, also for whether a service is empty.
 
 use super::lapse::Lapse;
-use crate::instance::Instance;
-use crate::instance_health::Health;
+use crate::listed::{Health, Listed};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// The number of a service's instances in each [`Health`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,14 +27,14 @@ pub struct HealthCounts {
 
 impl HealthCounts {
     /// Counts those of `instances` that are in service.
-    pub fn of<'a>(instances: impl IntoIterator<Item = &'a Arc<Instance>>) -> Self {
+    pub fn of<'a>(instances: impl IntoIterator<Item = &'a Listed>) -> Self {
         let mut counts = Self::default();
         instances.into_iter().for_each(|instance| counts.replace(None, Some(instance)));
         counts
     }
 
     /// Follows the change of one instance.
-    pub fn replace(&mut self, old: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>) {
+    pub fn replace(&mut self, old: Option<&Listed>, new: Option<&Listed>) {
         if let Some(count) = old.and_then(|old| self.count_of(old)) {
             *count = count.saturating_sub(1);
         }
@@ -45,7 +43,7 @@ impl HealthCounts {
         }
     }
 
-    fn count_of(&mut self, instance: &Instance) -> Option<&mut u32> {
+    fn count_of(&mut self, instance: &Listed) -> Option<&mut u32> {
         instance.is_in_service().then(|| match instance.health() {
             Health::Working => &mut self.working,
             Health::Pending => &mut self.pending,

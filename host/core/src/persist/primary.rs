@@ -1,11 +1,10 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
-use crate::facts::{self, KEY_REJECTED_ROLE, KEY_STALE};
+use crate::facts::{self, PublishedFacts};
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
 use crate::primary::{NotWritable, PrimaryOp, PrimaryRecord, ServerObservation, address_of};
-use crate::roles::Role;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
@@ -76,15 +75,16 @@ fn start<R: Rows>(
             _ if has_persistent_instances => continue,
             _ => (!overlay.is_failed(), true),
         };
-        let role = Role::published(&overlay.facts).or_else(|| Role::rejected(&overlay.facts));
-        let is_rejected = overlay.facts.get(KEY_REJECTED_ROLE).is_some();
+        let facts = PublishedFacts::new(&overlay.facts);
+        let role = facts.role().or_else(|| facts.rejected_role());
+        let is_rejected = facts.rejected_role_name().is_some();
         if role.is_none() && !is_rejected && !passing.contains(&id) {
             continue;
         }
         let observation = ServerObservation {
             role,
             is_passing: is_healthy,
-            is_stale: overlay.facts.get(KEY_STALE).is_some(),
+            is_stale: facts.is_stale(),
             is_enabled: overlay.enabled.unwrap_or(is_enabled),
         };
         let is_listed = observation.can_take_writes() && observation.is_enabled && !is_rejected;

@@ -9,8 +9,8 @@ mod tests;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
+use crate::listed::Listed;
 use crate::time::Millis;
-use std::sync::Arc;
 
 /// Maximum number of sites.
 pub const MAX_SITES: usize = 16;
@@ -41,10 +41,10 @@ impl Listing {
 
     /// Sets the instances of a service. Of several with one address and service cluster, the first counts.
     pub fn insert(&mut self, service: ServiceKey, instances: Vec<Instance>) {
-        let mut all: Vec<Arc<Instance>> = Vec::with_capacity(instances.len());
+        let mut all: Vec<Listed> = Vec::with_capacity(instances.len());
         for mut instance in instances {
             all.last().into_iter().for_each(|previous| instance.share_allocations(previous));
-            all.push(Arc::new(instance));
+            all.push(instance.into());
         }
         self.services.insert(service, InstanceList::deduplicate(all).0);
     }
@@ -69,7 +69,7 @@ struct Size {
 
 impl Size {
     fn of(service: &ServiceKey, list: &InstanceList) -> Self {
-        let bytes = |one: &Arc<Instance>| {
+        let bytes = |one: &Listed| {
             let metadata: usize = one.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
             one.ip.len() + one.cluster.len() + one.id.as_ref().map_or(0, |id| id.len()) + metadata
         };

@@ -3,7 +3,7 @@
 use crate::query::{self, Header, Query};
 use crate::records::{self, A, AAAA, ADDRESS_LABEL, Content, Host, RECORD_SIZE, Record, SERVICE, name_size};
 use crate::sources::{AddressSearch, Lookup, Sources};
-use muster_core::Instance;
+use muster_core::Listed;
 use simple_dns::rdata::{OPT, RData, SOA};
 use simple_dns::{
     CLASS, Label, Name, Packet, PacketFlag, QCLASS, QTYPE, Question, RCODE, ResourceRecord, TYPE,
@@ -11,7 +11,6 @@ use simple_dns::{
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 /// Size of a UDP response that every client accepts.
 const MIN_UDP_SIZE: u16 = 512;
@@ -180,7 +179,7 @@ impl Zone {
     /// Never answers with a CNAME: a forwarder would cache that its target has no address.
     fn add_addresses(
         &self,
-        instances: &[Arc<Instance>],
+        instances: &[Listed],
         record_type: u16,
         sources: Sources<'_>,
         response: &mut Response<'_>,
@@ -206,7 +205,7 @@ impl Zone {
     /// Adds SRV records, then the addresses of their targets while there is room.
     fn add_services(
         &self,
-        instances: &[Arc<Instance>],
+        instances: &[Listed],
         sources: Sources<'_>,
         response: &mut Response<'_>,
     ) -> Outcome {

@@ -1,4 +1,5 @@
 use super::*;
+use muster_core::Instance;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ fn ask(
         query.extend([&[0, 0, 41][..], &size.to_be_bytes(), &[0; 6]].concat());
     }
     let find = |labels: &[String]| match labels[0].as_str() {
-        "orders" => Lookup::Found(instances.iter().cloned().map(Arc::new).collect()),
+        "orders" => Lookup::Found(instances.iter().cloned().map(Into::into).collect()),
         "alias" => Lookup::Found(["db.test", "alias.nacos"].map(|host| Arc::new(weighted(host, 1.0))).into()),
         "late" => Lookup::NotKnown,
         _ => Lookup::Missing,

@@ -11,8 +11,10 @@ fn catalog() -> ServiceCatalog {
     let published = Arc::new(PublishedServices::default());
     for number in 0..COUNT {
         let key = ServiceKey::new("a", &format!("G{}", number % 2), &format!("s{number:04}"));
-        let instances =
-            (number % 3 == 0).then(|| Arc::new(Instance::new("127.0.0.1", 80))).into_iter().collect();
+        let instances = (number % 3 == 0)
+            .then(|| muster_core::Listed::from(Instance::new("127.0.0.1", 80)))
+            .into_iter()
+            .collect();
         published.publish(Arc::new(ServiceSnapshot { instances, ..ServiceSnapshot::empty(key, 1) }));
     }
     published.publish(Arc::new(ServiceSnapshot::empty(ServiceKey::new("b", "G0", "s0000"), 1)));

@@ -70,7 +70,9 @@ impl PushFilters {
         let view = |instances| Arc::new(SnapshotCandidates::new(snapshot.key.clone(), instances));
         let input = snapshot.filter_input(&query);
         let (listed, with_failing) = if input.has_omitted() {
-            (snapshot.select(&query).instances, Some((view(input.instances.clone()), input)))
+            let selected = snapshot.select(&query).instances;
+            let listed = selected.iter().map(|one| one.rendered().clone()).collect();
+            (listed, Some((view(input.instances.clone()), input)))
         } else {
             (input.instances, None)
         };

@@ -42,7 +42,7 @@ fn network(cidr: &str, cluster: &str) -> settings::SubscriberSettings {
 fn snapshot(revision: u64, healthy: bool) -> Arc<ServiceSnapshot> {
     let instance = |(port, cluster): (u16, &str)| {
         let cluster = cluster.into();
-        Arc::new(Instance { cluster, healthy, ..Instance::new("10.0.0.5", port) })
+        muster_core::Listed::from(Instance { cluster, healthy, ..Instance::new("10.0.0.5", port) })
     };
     let instances = [(1, "HZ"), (2, "SH"), (3, "HZ")].map(instance).to_vec();
     let key = ServiceKey::new("", "", "orders");
@@ -142,7 +142,7 @@ async fn explanation_matches_the_sent_list() {
             let cluster = ["HZ", "SH", "BJ"][usize::try_from(next(3)).unwrap()].into();
             let (healthy, enabled) = (next(3) > 0, next(5) > 0);
             let address = Instance::new("10.0.0.5", u16::try_from(port).unwrap());
-            instances.push(Arc::new(Instance { cluster, healthy, enabled, ..address }));
+            instances.push(muster_core::Listed::from(Instance { cluster, healthy, enabled, ..address }));
         }
         let snapshot = Arc::new(ServiceSnapshot {
             key: ServiceKey::new("", "", "orders"),

@@ -9,6 +9,7 @@
 
 use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
+use muster_core::Listed;
 use muster_core::events::SharedLapses;
 use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
@@ -56,7 +57,7 @@ pub(super) struct LoadedLists {
 #[derive(Serialize)]
 struct LineRef<'a> {
     service: &'a ServiceKey,
-    instances: Vec<&'a Arc<Instance>>,
+    instances: Vec<&'a Instance>,
 }
 
 #[derive(Deserialize)]
@@ -306,9 +307,9 @@ impl ListFile {
 
 fn encode<'a>(
     service: &'a ServiceKey,
-    instances: impl IntoIterator<Item = &'a Arc<Instance>>,
+    instances: impl IntoIterator<Item = &'a Listed>,
 ) -> io::Result<Vec<u8>> {
-    let instances = instances.into_iter().collect();
+    let instances = instances.into_iter().map(|one| &**one).collect();
     let mut line = serde_json::to_vec(&LineRef { service, instances })?;
     line.push(b'\n');
     Ok(line)

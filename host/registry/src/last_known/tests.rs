@@ -8,7 +8,8 @@ fn service(name: &str, revision: u64, ports: &[u16]) -> ServiceSnapshot {
 }
 
 fn service_of_kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> ServiceSnapshot {
-    let instances = ports.iter().map(|port| Arc::new(Instance::new("10.0.0.5", *port))).collect();
+    let instances =
+        ports.iter().map(|port| muster_core::Listed::from(Instance::new("10.0.0.5", *port))).collect();
     let key = ServiceKey::new("", "", name);
     ServiceSnapshot { key, ephemeral, revision, metadata: None, instances, checks: Default::default() }
 }
@@ -105,7 +106,7 @@ fn list_round_trips() {
         ephemeral: true,
         revision: 1,
         metadata: None,
-        instances: vec![Arc::new(instance.clone())].into(),
+        instances: vec![muster_core::Listed::from(instance.clone())].into(),
         checks: Default::default(),
     };
     Stored::new(&path).write([snapshot]);

@@ -11,7 +11,7 @@ pub(crate) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
         ephemeral: true,
         revision,
         metadata: None,
-        instances: vec![Arc::new(Instance::new("10.0.0.5", 8080))].into(),
+        instances: vec![muster_core::Listed::from(Instance::new("10.0.0.5", 8080))].into(),
         checks: Default::default(),
     })
 }

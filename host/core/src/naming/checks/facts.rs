@@ -5,11 +5,11 @@
 
 use super::facts_state::FactValue;
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
+use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PublishedFacts};
 use crate::ids::ServiceKey;
 use crate::instance::Metadata;
+use crate::listed::FactMask;
 use crate::naming::TargetId;
-use crate::naming::lists::fact_mask::FactMask;
 use crate::naming::registry::Registry;
 use crate::plugin::Outcome;
 use crate::roles;
@@ -78,16 +78,16 @@ impl HealthChecks {
         let Some(probe) = self.probes.get(id) else { return };
         let Some((now, verdict)) = probe.state.last.clone() else { return };
         let published = self.published_facts(subject);
+        let committed = PublishedFacts::new(&published);
         let had_role = probe.facts.as_ref().is_some_and(|state| state.accepted_role.is_some())
-            || published.get(KEY_ROLE).is_some();
+            || committed.role_name().is_some();
         if check.facts.is_empty() && published.is_empty() && !had_role && roles::reported(&verdict).is_none()
         {
             self.forget_facts(id);
             return self.update_mask(subject, None);
         }
-        let is_superseded = subject.is_superseded_primary(&published);
-        let rejected_role =
-            if healthy { None } else { subject.rejected_role(&verdict, &published, had_role) };
+        let is_superseded = subject.is_superseded_primary(committed);
+        let rejected_role = if healthy { None } else { subject.rejected_role(&verdict, committed, had_role) };
         let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.facts.get_or_insert_default();
 
@@ -112,8 +112,7 @@ impl HealthChecks {
             let observed = facts::value(&verdict.facts, name).filter(|_| !is_inconclusive);
             let value = if observed.is_none() && (is_inconclusive || is_tolerated) {
                 let kept = current.filter(|_| !(is_superseded && key == KEY_ROLE));
-                let is_unconfirmed =
-                    state.inconclusive >= check.profile.fall || published.get(KEY_STALE).is_some();
+                let is_unconfirmed = state.inconclusive >= check.profile.fall || committed.is_stale();
                 is_stale |= kept.is_some() && is_unconfirmed;
                 kept
             } else {

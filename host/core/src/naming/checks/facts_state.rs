@@ -2,7 +2,7 @@
 
 use crate::facts::{self, ChangeLimiter};
 use crate::instance::Metadata;
-use crate::naming::lists::fact_mask::FactMask;
+use crate::listed::FactMask;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 

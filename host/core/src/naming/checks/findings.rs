@@ -6,7 +6,7 @@
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
 use crate::ids::ClientId;
-use crate::instance::KEY_FAILED_BINDING;
+use crate::instance::{KEY_FAILED_BINDING, Overlay};
 use crate::naming::TargetId;
 use crate::persist::MetadataEdit;
 use crate::plugin::Verdict;
@@ -127,7 +127,7 @@ impl HealthChecks {
     fn renew_failure(&mut self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
         let stamp = self.failure_stamp(id, subject, check);
         let stored = if subject.instance.ephemeral {
-            subject.stamp(KEY_FAILED_BINDING).map(Revisions::parse).unwrap_or_default()
+            subject.overlay().map(Overlay::failed_revisions).unwrap_or_default()
         } else {
             subject.instance.check.failed.clone()
         };

@@ -54,7 +54,6 @@ pub use probe::{ProbeReport, ProbeState};
 pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
-use super::lists::fact_mask::FactMasks;
 use super::lists::snapshot::CheckNotes;
 use super::registry::Registry;
 use super::ring::Ring;
@@ -62,6 +61,7 @@ use super::{Effect, NamingCounters, TargetId};
 use crate::check_state::CheckUpdate;
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::listed::FactMasks;
 use crate::switches::Switches;
 use crate::time::Millis;
 use crate::unchecked::MAX_UNCHECKED_SERVICES;

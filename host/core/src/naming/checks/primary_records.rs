@@ -5,8 +5,8 @@ use super::{HealthChecks, Subject};
 use crate::facts;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
+use crate::listed::PrimaryRules;
 use crate::naming::MAX_STEP_ITEMS;
-use crate::naming::lists::primary::PrimaryRules;
 use crate::naming::registry::{Registry, ServiceView};
 use crate::primary::{PrimaryRecord, RoleReport, ServerObservation, StandingWait, address_of};
 use crate::time::Millis;
@@ -74,12 +74,9 @@ impl HealthChecks {
     }
 
     /// Returns the rules for the list of a service that has a record.
-    pub(in crate::naming) fn primary_rules(
-        &self,
-        service: &ServiceKey,
-    ) -> Option<PrimaryRules<'_, impl Fn(&str) -> bool + use<'_>>> {
+    pub(in crate::naming) fn primary_rules(&self, service: &ServiceKey) -> Option<PrimaryRules<'_>> {
         let local = self.primaries.by_service.get(service)?;
-        Some(PrimaryRules::new(&local.record, |server: &str| local.doubts.contains(server)))
+        Some(PrimaryRules::new(&local.record, &local.doubts))
     }
 
     /// Follows a committed record. The servers that it newly admits or rejects are probed at once, so that

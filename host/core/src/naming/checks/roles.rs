@@ -1,8 +1,7 @@
 //! The effect of a reported role on an instance's health.
 
 use super::{HealthChecks, Subject};
-use crate::facts::{KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, UNKNOWN_ROLE};
-use crate::instance::{Instance, Metadata};
+use crate::facts::{PRIMARY, PublishedFacts, UNKNOWN_ROLE};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles::{self, Role};
@@ -35,11 +34,12 @@ impl HealthChecks {
         let accepted =
             if has_passed { std::mem::replace(accepted, role.map(str::to_owned)) } else { accepted.clone() };
         let published = self.published_facts(subject);
-        let rejected = published.get(KEY_REJECTED_ROLE);
+        let published = PublishedFacts::new(&published);
+        let rejected = published.rejected_role_name();
         match role {
             Some(role) if has_passed => {
                 let before = rejected.filter(|role| *role != UNKNOWN_ROLE).or(accepted.as_deref());
-                was_held || before.or(published.get(KEY_ROLE)).is_some_and(|before| before != role)
+                was_held || before.or(published.role_name()).is_some_and(|before| before != role)
             }
             Some(role) => {
                 roles::rejected(verdict).is_some()
@@ -51,22 +51,22 @@ impl HealthChecks {
 
     /// Returns whether the committed facts say that the instance has failed for its role.
     pub(in crate::naming) fn has_rejected_role(&self, subject: Subject<'_>) -> bool {
-        self.published_facts(subject).get(KEY_REJECTED_ROLE).is_some()
+        PublishedFacts::new(&self.published_facts(subject)).rejected_role_name().is_some()
     }
 }
 
 impl Subject<'_> {
-    /// Returns the value of [`KEY_REJECTED_ROLE`] for an unhealthy instance, given its last verdict.
+    /// Returns the role in which an unhealthy instance has failed, given its last verdict.
     pub(super) fn rejected_role<'a>(
         self,
         verdict: &'a Verdict,
-        published: &'a Metadata,
+        published: PublishedFacts<'a>,
         had_role: bool,
     ) -> Option<&'a str> {
         if roles::is_second_primary(verdict) {
             return Some(PRIMARY);
         }
-        let mut current = published.get(KEY_REJECTED_ROLE);
+        let mut current = published.rejected_role_name();
         // The warning about a second primary must end when that server is demoted or stopped.
         if current == Some(PRIMARY) && self.expects_single_primary() && verdict.outcome.is_failure() {
             current = Some(UNKNOWN_ROLE);
@@ -80,10 +80,8 @@ impl Subject<'_> {
 
     /// Returns whether `published` names a stale primary while the service has a confirmed one. The stale
     /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
-    pub(super) fn is_superseded_primary(self, published: &Metadata) -> bool {
-        published.get(KEY_STALE).is_some()
-            && Role::published(published) == Some(Role::Primary)
-            && self.has_other(roles::is_confirmed_primary)
+    pub(super) fn is_superseded_primary(self, published: PublishedFacts<'_>) -> bool {
+        published.is_stale() && published.role() == Some(Role::Primary) && self.has_other_primary()
     }
 
     /// Returns whether an instance of the service has failed in a role other than primary.
@@ -91,15 +89,15 @@ impl Subject<'_> {
         let overlays = self.service.overlays.into_iter().flat_map(|all| all.values());
         overlays
             .take(MAX_SEARCHED_INSTANCES)
-            .any(|overlay| Role::rejected(&overlay.facts) == Some(Role::Replica))
+            .any(|overlay| PublishedFacts::new(&overlay.facts).rejected_role() == Some(Role::Replica))
     }
 
-    /// Returns whether an instance other than this one meets `condition`.
-    fn has_other(self, condition: fn(&Instance) -> bool) -> bool {
+    /// Returns whether an instance other than this one is a confirmed primary.
+    fn has_other_primary(self) -> bool {
         let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
         listed
             .take(MAX_SEARCHED_INSTANCES)
-            .any(|one| one.sort_key() != self.instance.sort_key() && condition(one))
+            .any(|one| one.sort_key() != self.instance.sort_key() && one.is_confirmed_primary())
     }
 }

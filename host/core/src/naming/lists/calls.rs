@@ -17,13 +17,12 @@ use super::snapshot::{ServiceSnapshot, Substitutes};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::facts;
 use crate::instance::Instance;
-use crate::instance_health::Health;
 use crate::instance_list::InstanceList;
+use crate::listed::{Health, Listed};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-fn takes_calls(instance: &Instance) -> bool {
+fn takes_calls(instance: &Listed) -> bool {
     instance.healthy && instance.is_in_service()
 }
 
@@ -36,7 +35,7 @@ pub(in crate::naming) fn protocol(instance: &Instance) -> &str {
 
 /// Returns whether an instance fails a check that omits its failures. Dubbo and most Go frameworks call
 /// whatever is listed, healthy or not.
-fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
+fn has_hiding_failure(service: &ServiceSnapshot, instance: &Listed) -> bool {
     // The failure of a persistent instance outlasts its check, and no probe may follow that would update it.
     let still_hides = || {
         let own = service.metadata.as_ref().and_then(|stored| stored.clusters.get(&*instance.cluster));
@@ -47,7 +46,7 @@ fn has_hiding_failure(service: &ServiceSnapshot, instance: &Instance) -> bool {
 }
 
 /// Returns whether an instance fails a check that it has passed before.
-fn has_lapsed(instance: &Instance) -> bool {
+fn has_lapsed(instance: &Listed) -> bool {
     let check = &instance.check;
     instance.health() == Health::Failing && check.passed.iter().any(|one| Some(one) == check.revision())
 }
@@ -73,7 +72,7 @@ struct ProtocolPasses<'a> {
 struct Passes<'a>(BTreeMap<&'a str, ProtocolPasses<'a>>);
 
 impl<'a> Passes<'a> {
-    fn new(service: &ServiceSnapshot, instances: impl Iterator<Item = &'a Arc<Instance>>) -> Self {
+    fn new(service: &ServiceSnapshot, instances: impl Iterator<Item = &'a Listed>) -> Self {
         let stored = service.metadata.as_ref();
         let has_single_primary =
             stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
@@ -82,7 +81,7 @@ impl<'a> Passes<'a> {
             let check = &instance.check;
             if instance.awaits_admission() {
                 // It may be the primary, whose report is on its way.
-                if check.local.is_role_unknown {
+                if instance.is_role_unrecorded() {
                     all.entry(protocol(instance)).or_default().may_have_primary = true;
                 }
                 continue;
@@ -111,7 +110,7 @@ impl<'a> Passes<'a> {
 
     /// Adds the healthy copies of spared instances. When a shared dependency fails, they are more likely to
     /// serve than a newcomer that has never passed.
-    fn add_spared(&mut self, spared: impl Iterator<Item = &'a Arc<Instance>>) {
+    fn add_spared(&mut self, spared: impl Iterator<Item = &'a Listed>) {
         for instance in spared.filter(|one| takes_calls(one) && !one.check.is_retained()) {
             let passes = self.0.entry(protocol(instance)).or_default();
             passes.spared_revisions.extend(instance.check.passed.iter());
@@ -119,9 +118,9 @@ impl<'a> Passes<'a> {
     }
 
     /// Returns whether an instance that awaits admission gets no calls.
-    fn hold_back(&self, instance: &Instance) -> bool {
+    fn hold_back(&self, instance: &Listed) -> bool {
         let check = &instance.check;
-        if check.local.is_role_unknown {
+        if instance.is_role_unrecorded() {
             return true;
         }
         let Some(passes) = self.0.get(protocol(instance)) else { return false };
@@ -144,7 +143,7 @@ impl<'a> Passes<'a> {
 
     /// Returns whether a failing instance has a replacement. Only a pass of the same revision shows that the
     /// check is right, but any pass is better than a newcomer that has never had one.
-    fn replace(&self, failing: &Instance) -> bool {
+    fn replace(&self, failing: &Listed) -> bool {
         let check = &failing.check;
         let Some(passes) = self.0.get(protocol(failing)) else { return false };
         let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
@@ -155,10 +154,10 @@ impl<'a> Passes<'a> {
             || check.failed.iter().any(|one| passes.revisions.contains(one))
     }
 
-    fn spare(&self, failing: &Instance) -> bool {
+    fn spare(&self, failing: &Listed) -> bool {
         let has_other_cause = failing.health() != Health::Failing || failing.has_rejected_role();
         let may_empty_service = failing.check.failed.newest() == Some(ALLOW_EMPTY_STAMP);
-        let may_be_replica = failing.check.awaits_role()
+        let may_be_replica = failing.awaits_role()
             && self.0.get(protocol(failing)).is_some_and(|passes| passes.may_have_primary);
         !has_other_cause && !may_empty_service && !may_be_replica && !self.replace(failing)
     }
@@ -195,13 +194,13 @@ impl Calls {
 #[derive(Clone, Copy, Debug)]
 pub struct DecidedInstance<'a> {
     /// The instance as the snapshot has it.
-    pub instance: &'a Arc<Instance>,
+    pub instance: &'a Listed,
     /// Its actual health.
     pub health: Health,
     /// Its presence and reported health in the result.
     pub calls: Calls,
     /// The instance, or its healthy copy if it is spared.
-    shown: &'a Arc<Instance>,
+    shown: &'a Listed,
 }
 
 impl DecidedInstance<'_> {
@@ -232,9 +231,9 @@ impl ServiceSnapshot {
     fn substitutes(&self) -> Option<&Substitutes> {
         let compute = || {
             let passes = LazyCell::new(|| Passes::new(self, self.instances.iter()));
-            let copies = |healthy: bool, is_selected: &dyn Fn(&Instance) -> bool| -> InstanceList {
+            let copies = |healthy: bool, is_selected: &dyn Fn(&Listed) -> bool| -> InstanceList {
                 let selected = self.instances.iter().filter(|one| is_selected(one));
-                selected.map(|one| Arc::new(Instance { healthy, ..Instance::clone(one) })).collect()
+                selected.map(|one| one.shown_as(healthy)).collect()
             };
             let spared = copies(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
             let with_spared = LazyCell::new(|| self.passes_in(&ClusterFilter::All, Some(&spared)));
@@ -250,22 +249,22 @@ impl ServiceSnapshot {
 
     /// Returns the passes that hold back newcomers in these service clusters.
     fn passes_in<'a>(&'a self, clusters: &ClusterFilter<'_>, spared: Option<&'a InstanceList>) -> Passes<'a> {
-        let is_requested = |one: &&Arc<Instance>| clusters.contains(&one.cluster);
+        let is_requested = |one: &&Listed| clusters.contains(&one.cluster);
         let mut passes = Passes::new(self, self.instances.iter().filter(is_requested));
         passes.add_spared(spared.into_iter().flatten().filter(is_requested));
         passes
     }
 
-    fn spared(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+    fn spared(&self, instance: &Instance) -> Option<&Listed> {
         self.substitutes()?.spared.get(instance.sort_key())
     }
 
-    fn held_back(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+    fn held_back(&self, instance: &Instance) -> Option<&Listed> {
         self.substitutes()?.held_back.get(instance.sort_key())
     }
 
     /// Returns an unhealthy copy of an instance that is held back, or a healthy copy of one that is spared.
-    pub(in crate::naming) fn substitute(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+    pub(in crate::naming) fn substitute(&self, instance: &Instance) -> Option<&Listed> {
         self.held_back(instance).or_else(|| self.spared(instance))
     }
 
@@ -282,7 +281,7 @@ impl ServiceSnapshot {
 
     /// Returns all instances, for readers that omit none. Spared ones are healthy, and held-back ones are
     /// unhealthy. The protection threshold is not applied.
-    pub fn served(&self) -> impl Iterator<Item = &Arc<Instance>> {
+    pub fn served(&self) -> impl Iterator<Item = &Listed> {
         self.instances.iter().map(|instance| self.substitute(instance).unwrap_or(instance))
     }
 
@@ -367,7 +366,7 @@ impl ServiceSnapshot {
         let mut input = FilterInput::default();
         for DecidedInstance { shown, calls, .. } in self.list_for(query).decide(query).instances {
             if let exclusion @ (None | Some(ExclusionStep::Failing)) = calls.exclusion() {
-                input.push(shown.clone(), exclusion.is_some());
+                input.push(shown.rendered().clone(), exclusion.is_some());
             }
         }
         input
@@ -389,7 +388,7 @@ impl ServiceSnapshot {
 
     /// Returns the instances that could take over the calls of drained ones.
     /// `is_leaving` selects the instances that are being drained, and those that depart anyway.
-    pub fn replacements(&self, is_leaving: impl Fn(&Instance) -> bool) -> Replacements {
+    pub fn replacements(&self, is_leaving: impl Fn(&Listed) -> bool) -> Replacements {
         let mut counts = BTreeMap::new();
         for (instance, shown) in self.instances.iter().zip(self.served()) {
             if takes_calls(shown) && !is_leaving(instance) {
@@ -414,7 +413,7 @@ pub(in crate::naming) enum Evidence {
 }
 
 impl Evidence {
-    pub(in crate::naming) fn of(instance: &Instance) -> Self {
+    pub(in crate::naming) fn of(instance: &Listed) -> Self {
         match instance.health() {
             Health::ReportedDown | Health::Standby | Health::Failing if instance.check.passed.is_empty() => {
                 Self::None
@@ -435,7 +434,7 @@ pub struct Replacements(BTreeMap<(String, Evidence), usize>);
 impl Replacements {
     /// Returns the number of instances that replace `drained`: they have its protocol, and are at least as
     /// likely to work. So a service that has never passed its check can still be deployed.
-    pub fn count_for(&self, drained: &Instance) -> usize {
+    pub fn count_for(&self, drained: &Listed) -> usize {
         let has_passed = drained.healthy && !drained.check.passed.is_empty();
         let needed = if has_passed { Evidence::Confirmed } else { Evidence::of(drained) };
         let key = |evidence| (protocol(drained).to_owned(), evidence);

@@ -9,6 +9,7 @@ use super::query::{ClusterFilter, ExclusionStep, InstanceQuery};
 use super::snapshot::ServiceSnapshot;
 use crate::instance::Instance;
 use crate::instance_list::InstanceDiff;
+use crate::listed::Listed;
 
 /// Maximum number of instances that one comparison reads, over all its queries. Past it, a list counts as
 /// changed.
@@ -77,7 +78,7 @@ impl<'a> SnapshotPair<'a> {
         is_filtered: bool,
     ) -> Self {
         // If all instances are healthy, only a threshold of 1 is reached.
-        let can_protect = |one: &Instance| {
+        let can_protect = |one: &Listed| {
             one.check.local.coverage.as_ref().is_some_and(|coverage| coverage.protect_threshold >= 1.0)
         };
         let is_isolated = |(old, new): &InstanceDiff<'_>| {

@@ -3,25 +3,18 @@
 //! A change costs the same in a service of any size, with any overlays. The other publications are read only
 //! when the change alone does not determine the result.
 
-use crate::facts;
 use crate::instance::{Instance, Overlay};
 use crate::instance_list::InstanceList;
+use crate::listed::{Corrections, FactMasks, Listed, PrimaryRules};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A service's overlays, by [`Instance::metadata_id`].
 pub(in crate::naming) type Overlays = BTreeMap<String, Overlay>;
 
-/// Returns `instance` with its overlay applied.
-pub(in crate::naming) fn with_overlay(
-    overlays: Option<&Overlays>,
-    instance: &Arc<Instance>,
-) -> Arc<Instance> {
-    match overlays.and_then(|all| all.get(&instance.metadata_id())) {
-        Some(overlay) => Arc::new(overlay.apply(instance)),
-        None if facts::has_reserved(&instance.metadata) => Arc::new(Overlay::default().apply(instance)),
-        None => instance.clone(),
-    }
+/// Lists `instance` with its overlay.
+fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Listed {
+    Listed::new(instance, overlays.and_then(|all| all.get(&instance.metadata_id())), Corrections::NONE)
 }
 
 /// The last published list with the changes since then.
@@ -36,7 +29,7 @@ pub(in crate::naming) struct ListDraft {
 }
 
 /// Returns whether the listing of an instance depends on the other instances.
-pub(super) fn is_dependent(instance: &Instance) -> bool {
+pub(super) fn is_dependent(instance: &Listed) -> bool {
     !instance.healthy || instance.awaits_admission()
 }
 
@@ -51,6 +44,30 @@ impl ListDraft {
         let contested = (!contested.is_empty()).then(|| Box::new(contested));
         let dependents = instances.iter().filter(|instance| is_dependent(instance)).count();
         Self { instances, contested, dependents }
+    }
+
+    /// Returns the list with what this member knows beyond the committed results of the checks.
+    pub(in crate::naming) fn corrected(
+        &self,
+        overlays: Option<&Overlays>,
+        masks: Option<&FactMasks>,
+        primary: Option<&PrimaryRules<'_>>,
+    ) -> InstanceList {
+        let mut list = self.instances.clone();
+        let correct = |listed: &Listed| {
+            let id = listed.metadata_id();
+            let corrections = Corrections { mask: masks.and_then(|all| all.get(&id)).copied(), primary };
+            if let Some(corrected) = listed.corrected(overlays.and_then(|all| all.get(&id)), corrections) {
+                list.put(listed.sort_key(), Some(corrected));
+            }
+        };
+        if primary.is_some() {
+            self.instances.iter().for_each(correct);
+        } else {
+            let masked = masks.into_iter().flat_map(FactMasks::keys);
+            masked.filter_map(|id| self.instances.get_by_id(id)).for_each(correct);
+        }
+        list
     }
 
     /// Returns whether another client also publishes one of `instances`.
@@ -90,7 +107,7 @@ impl ListDraft {
             let [removed, new] =
                 [removed, new].map(|instance| instance.map(|instance| with_overlay(overlays, instance)));
             let [before, after] =
-                [&removed, &new].map(|one| usize::from(one.as_deref().is_some_and(is_dependent)));
+                [&removed, &new].map(|one| usize::from(one.as_ref().is_some_and(is_dependent)));
             self.dependents = (self.dependents + after).saturating_sub(before);
             self.contested.as_ref().is_none_or(|all| all.get(changed.sort_key()).is_none())
                 && self.instances.put(changed.sort_key(), new) == removed
@@ -119,24 +136,25 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn incremental_draft_equals_rebuilt_draft(
-            steps in prop::collection::vec((0..4_usize, prop::collection::vec((0..8_u16, 0..2_u8), 0..3)), 0..40),
-        ) {
-            let (overlays, mut clients) = (disabling(3), vec![Vec::new(); 4]);
-            let mut draft = ListDraft::build([].iter(), None);
-            for (client, new) in steps {
-                let removed = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
-                let rebuilt = ListDraft::build(clients.iter().flatten(), Some(&overlays));
-                if !draft.apply_change(&removed, &clients[client], Some(&overlays)) {
-                    let (changed, _) = InstanceList::deduplicate([removed, clients[client].clone()].concat());
-                    draft.repair(&changed, clients.iter().flatten(), Some(&overlays));
-                }
-                prop_assert_eq!(&draft.instances, &rebuilt.instances);
-                prop_assert_eq!(&draft.contested, &rebuilt.contested);
-            }
-        }
-    }
+           #[test]
+           fn incremental_draft_equals_rebuilt_draft(
+               steps in prop::collection::vec((0..4_usize, prop::collection::vec((0..8_u16, 0..2_u8), 0..3)), 0..40),
+           ) {
+               let (overlays, mut clients) = (disabling(3), vec![Vec::new(); 4]);
+               let mut draft = ListDraft::build([].iter(), None);
+               for (client, new) in steps {
+                   let removed = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
+                   let rebuilt = ListDraft::build(clients.iter().flatten(), Some(&overlays));
+                   if !draft.apply_change(&removed, &clients[client], Some(&overlays)) {
+                       let (changed, _) = InstanceList::deduplicate(
+    removed.iter().chain(&clients[client]).cloned().map(Listed::from_rendered).collect());
+                       draft.repair(&changed, clients.iter().flatten(), Some(&overlays));
+                   }
+                   prop_assert_eq!(&draft.instances, &rebuilt.instances);
+                   prop_assert_eq!(&draft.contested, &rebuilt.contested);
+               }
+           }
+       }
 
     #[test]
     fn a_repair_applies_a_changed_overlay_and_keeps_the_other_entries() {
@@ -145,9 +163,13 @@ mod tests {
         let mut draft = ListDraft::build(all.iter(), Some(&overlays));
         let other = draft.instances.get(all[2].sort_key()).unwrap().clone();
         overlays.extend(disabling(1));
-        draft.repair(&[all[0].clone()].into_iter().collect(), all.iter(), Some(&overlays));
+        draft.repair(
+            &[Listed::from_rendered(all[0].clone())].into_iter().collect(),
+            all.iter(),
+            Some(&overlays),
+        );
         assert_eq!(draft.instances, ListDraft::build(all.iter(), Some(&overlays)).instances);
-        assert!(Arc::ptr_eq(&other, draft.instances.get(other.sort_key()).unwrap()));
+        assert!(Arc::ptr_eq(other.rendered(), draft.instances.get(other.sort_key()).unwrap().rendered()));
     }
 
     #[test]

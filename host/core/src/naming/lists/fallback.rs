@@ -6,10 +6,10 @@
 use super::query::{ClusterFilter, InstanceQuery, Protection};
 use super::snapshot::{ServiceSnapshot, SiteCopies};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE};
+use crate::facts;
 use crate::instance::Instance;
-use crate::instance_health::Health;
 use crate::instance_list::InstanceList;
+use crate::listed::{Health, Listed};
 use std::sync::Arc;
 
 /// The query of a subscriber to all service clusters.
@@ -22,14 +22,14 @@ pub struct SiteCopy<'a> {
     /// Its site.
     pub site: &'a SiteCopies,
     /// The instance.
-    pub instance: &'a Arc<Instance>,
+    pub instance: &'a Listed,
     /// Whether a subscriber to all service clusters gets it, before any filter.
     pub gets_calls: bool,
 }
 
 /// Returns whether an instance in service keeps callers at this site. Neither a broken plugin nor a wrong
 /// check may move them, so a failure counts only where the check is known to be right.
-fn keeps_callers(instance: &Instance) -> bool {
+fn keeps_callers(instance: &Listed) -> bool {
     let check = &instance.check;
     let fails_a_passed_check = || {
         // Only a check that hides its failures records their revisions.
@@ -43,6 +43,11 @@ fn keeps_callers(instance: &Instance) -> bool {
         Health::Failing => !check.is_newcomer() && !fails_a_passed_check(),
         Health::Starting { .. } | Health::Standby | Health::ReportedDown => false,
     }
+}
+
+/// Equal copies of two sites are not the same.
+fn is_same_copy(one: &Listed, other: &Listed) -> bool {
+    Arc::ptr_eq(one.rendered(), other.rendered())
 }
 
 impl ServiceSnapshot {
@@ -63,22 +68,18 @@ impl ServiceSnapshot {
 
     /// Returns whether its servers have roles. Another site's primary is no replacement.
     pub(in crate::naming) fn has_roles(&self) -> bool {
-        let has_role = |one: &Arc<Instance>| {
-            one.check.has_role
-                || [KEY_ROLE, KEY_REJECTED_ROLE].iter().any(|key| one.metadata.get(key).is_some())
-        };
         self.metadata.as_ref().is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
-            || self.instances.iter().any(has_role)
+            || self.instances.iter().any(Listed::has_role_facts)
     }
 
     /// Returns the snapshot that answers `query`: this one, or one of copies.
     pub fn list_for(&self, query: &InstanceQuery<'_>) -> &Self {
         let Some(fallback) = self.checks.fallback().filter(|_| query.enabled_only) else { return self };
         let clusters = ClusterFilter::parse(query.clusters);
-        let is_requested = |one: &Arc<Instance>| clusters.contains(&one.cluster);
+        let is_requested = |one: &Listed| clusters.contains(&one.cluster);
         let mut own = self.instances.iter().filter(|one| one.is_in_service() && is_requested(one)).peekable();
         let has_own = own.peek().is_some();
-        if own.any(|one| keeps_callers(one)) {
+        if own.any(keeps_callers) {
             return self;
         }
         let [responding, silent] = fallback.lists.get_or_init(|| self.merge_copies(&fallback.sites));
@@ -121,7 +122,7 @@ impl ServiceSnapshot {
         sites.flat_map(move |site| {
             site.instances.iter().filter(move |copy| !self.is_hidden(copy)).map(move |instance| {
                 let listed = list.instances.get(instance.sort_key());
-                SiteCopy { site, instance, gets_calls: listed.is_some_and(|one| Arc::ptr_eq(one, instance)) }
+                SiteCopy { site, instance, gets_calls: listed.is_some_and(|one| is_same_copy(one, instance)) }
             })
         })
     }
@@ -133,9 +134,9 @@ impl ServiceSnapshot {
         };
         let list = self.list_for(query);
         let clusters = ClusterFilter::parse(query.clusters);
-        let gets_calls = |copy: &Arc<Instance>| {
+        let gets_calls = |copy: &Listed| {
             clusters.contains(&copy.cluster)
-                && list.instances.get(copy.sort_key()).is_some_and(|one| Arc::ptr_eq(one, copy))
+                && list.instances.get(copy.sort_key()).is_some_and(|one| is_same_copy(one, copy))
         };
         let sites = fallback.sites.iter().filter(|site| site.instances.iter().any(gets_calls));
         sites.map(|site| site.site.to_string()).collect()

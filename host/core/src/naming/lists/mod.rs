@@ -3,9 +3,7 @@
 pub(super) mod calls;
 pub(super) mod change;
 pub(super) mod draft;
-pub(super) mod fact_mask;
 pub(super) mod fallback;
-pub(super) mod primary;
 pub(super) mod push;
 pub(super) mod query;
 pub(super) mod snapshot;

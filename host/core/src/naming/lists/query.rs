@@ -1,6 +1,7 @@
 //! The parameters and results of instance queries.
 
 use crate::instance::Instance;
+use crate::listed::Listed;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -34,8 +35,8 @@ pub struct InstanceQuery<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueryResult {
     /// The instances, in snapshot order.
-    pub instances: Vec<Arc<Instance>>,
-    /// Whether too few are healthy (`reachProtectionThreshold`); see [`Instance::is_shown_healthy`].
+    pub instances: Vec<Listed>,
+    /// Whether too few are healthy (`reachProtectionThreshold`); see [`Listed::is_shown_healthy`].
     pub protected: bool,
 }
 

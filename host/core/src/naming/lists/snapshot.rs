@@ -4,6 +4,7 @@ use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
+use crate::listed::Listed;
 use crate::named_check::SelectedCheck;
 use crate::primary::PrimaryRecord;
 use crate::retirement::Retirement;
@@ -23,7 +24,7 @@ pub struct ServiceSnapshot {
     pub revision: u64,
     /// Stored metadata. Without it, the selector and the protection threshold do not apply (N111).
     pub metadata: Option<Arc<ServiceMetadata>>,
-    /// The instances with overlays applied and their actual health.
+    /// The instances with their actual health.
     pub instances: InstanceList,
     /// The effects of its checks other than on health.
     pub checks: CheckNotes,
@@ -105,8 +106,8 @@ impl CheckNotes {
         current: impl Iterator<Item = &'a Arc<Instance>>,
         expiring: impl Iterator<Item = &'a Arc<Instance>>,
     ) -> Self {
-        let current: Vec<_> = current.cloned().collect();
-        let expiring: Vec<_> = expiring.cloned().collect();
+        let current: Vec<_> = current.cloned().map(Listed::from_rendered).collect();
+        let expiring: Vec<_> = expiring.cloned().map(Listed::from_rendered).collect();
         if !current.is_empty() || !expiring.is_empty() {
             let rare = self.rare.get_or_insert_default();
             rare.current_copies = current.into();
@@ -220,7 +221,7 @@ impl ServiceSnapshot {
     }
 
     /// Returns the instance at `ip:port` in `cluster`.
-    pub fn find(&self, ip: &str, port: u16, cluster: &str) -> Option<&Arc<Instance>> {
+    pub fn find(&self, ip: &str, port: u16, cluster: &str) -> Option<&Listed> {
         self.instances.get((ip, port, cluster))
     }
 }

@@ -11,7 +11,6 @@ mod subscribers;
 use super::effect::{Subscription, TargetId};
 use super::last_contact::{ContactSource, LastContact};
 use super::lists::draft::{ListDraft, Overlays};
-use super::lists::fact_mask::{FactMasks, with_masks};
 use super::lists::snapshot::{CheckNotes, ServiceSnapshot, SiteCopies};
 use super::retention::last_known::LastKnownInstances;
 use crate::check_state::CheckRecord;
@@ -19,6 +18,7 @@ use crate::hash::HashMap;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
+use crate::listed::{FactMasks, PrimaryRules};
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use client_map::{ClientMap, shrink};
@@ -556,8 +556,13 @@ impl Registry {
         is_ephemeral.or_else(|| Some(self.metadata.get(key)?.ephemeral)).unwrap_or(true).then_some(copies)
     }
 
-    /// Builds the list of a service, with overlays, then masks, and last-known instances.
-    pub(super) fn list(&mut self, key: &ServiceKey, masks: Option<&FactMasks>) -> Option<InstanceList> {
+    /// Builds the list of a service, including its last-known instances.
+    pub(super) fn list(
+        &mut self,
+        key: &ServiceKey,
+        masks: Option<&FactMasks>,
+        primary: Option<&PrimaryRules<'_>>,
+    ) -> Option<InstanceList> {
         if let Some(subscribers) = self.subscribers.get_mut(key) {
             subscribers.last_known_snapshot = None;
         }
@@ -567,13 +572,13 @@ impl Registry {
         let last_known = self.last_known.instances(key);
         let overlays = self.overlays.get(key);
         let Some(service) = self.services.get_mut(key) else {
-            return Some(with_masks(masks, &ListDraft::build(last_known, overlays).instances));
+            return Some(ListDraft::build(last_known, overlays).corrected(overlays, masks, primary));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
             let published = service.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
-        Some(with_masks(masks, &service.draft.insert(draft).instances))
+        Some(service.draft.insert(draft).corrected(overlays, masks, primary))
     }
 
     /// Returns the latest snapshot of a service. Without an entry, it is kept only for subscribers.

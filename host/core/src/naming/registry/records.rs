@@ -4,22 +4,23 @@ use super::Registry;
 use crate::check_state::CheckRecord;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::listed::Listed;
 use std::sync::Arc;
 
 impl Registry {
     /// Returns the listed instance that a registration of `instance` replaces.
-    pub(in crate::naming) fn find_listed(
-        &self,
-        key: &ServiceKey,
-        instance: &Instance,
-    ) -> Option<&Arc<Instance>> {
+    pub(in crate::naming) fn find_listed(&self, key: &ServiceKey, instance: &Instance) -> Option<Listed> {
         let list = self.services.get(key).and_then(|service| {
             let published = service.snapshot.as_ref().map(|snapshot| &snapshot.instances);
             service.draft.as_ref().map(|draft| &draft.instances).or(published)
         });
         match list {
-            Some(list) => list.get(instance.sort_key()),
-            None => self.last_known.instances(key).find(|known| known.sort_key() == instance.sort_key()),
+            Some(list) => list.get(instance.sort_key()).cloned(),
+            None => {
+                let known =
+                    self.last_known.instances(key).find(|known| known.sort_key() == instance.sort_key());
+                known.cloned().map(Listed::from_rendered)
+            }
         }
     }
 

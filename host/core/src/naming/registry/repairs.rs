@@ -6,6 +6,7 @@ use super::Registry;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
+use crate::listed::Listed;
 use crate::naming::lists::draft::ListDraft;
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ impl Registry {
         }
         let Some(outdated) = self.outdated_drafts.get_mut(key) else { return };
         for instance in changed {
-            outdated.changed.put(instance.sort_key(), Some(instance.clone()));
+            outdated.changed.put(instance.sort_key(), Some(Listed::from_rendered(instance.clone())));
         }
     }
 
@@ -48,7 +49,7 @@ impl Registry {
     pub(in crate::naming) fn repair_draft(&mut self, key: &ServiceKey) {
         for id in self.changed_overlays.remove(key).unwrap_or_default() {
             match self.latest_draft(key).and_then(|draft| draft.instances.get_by_id(&id)).cloned() {
-                Some(listed) => self.outdate_draft(key, [&listed]),
+                Some(listed) => self.outdate_draft(key, [listed.rendered()]),
                 // A rebuild finds out whether the overlay is an orphan.
                 None => self.invalidate_draft(key),
             }

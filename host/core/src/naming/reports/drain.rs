@@ -1,6 +1,6 @@
 //! Says why a drained instance has no replacement.
 
-use crate::instance::Instance;
+use crate::listed::Listed;
 use crate::naming::lists::calls::protocol;
 use crate::naming::retention::Origins;
 use serde::{Deserialize, Serialize};
@@ -26,11 +26,7 @@ pub struct UnfitReplacements {
 
 impl UnfitReplacements {
     /// Counts `others`, none of which replaces `drained`.
-    pub fn count<'a>(
-        drained: &Instance,
-        others: impl Iterator<Item = &'a Instance>,
-        origins: &Origins,
-    ) -> Self {
+    pub fn count<'a>(drained: &Listed, others: impl Iterator<Item = &'a Listed>, origins: &Origins) -> Self {
         let mut counts = Self::default();
         for other in others {
             if protocol(other) != protocol(drained) {

@@ -1,12 +1,10 @@
 //! The primary of a service, as status, metrics and commands show it.
 
 use crate::facts;
-use crate::instance::Instance;
+use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
 use crate::primary::{PrimaryRecord, ServerStanding};
-use crate::roles;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// Maximum number of servers in [`PrimaryStatus::rivals`].
 const MAX_NAMED_RIVALS: usize = 10;
@@ -54,7 +52,7 @@ pub struct RivalServer {
 }
 
 impl ServerAddress {
-    /// Parses an [`Instance::metadata_id`].
+    /// Parses an [`Instance::metadata_id`](crate::Instance::metadata_id).
     pub fn from_id(id: &str) -> Self {
         let (address, cluster) = id.rsplit_once(':').unwrap_or((id, ""));
         let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
@@ -69,7 +67,7 @@ impl ServiceSnapshot {
     }
 
     /// Returns the enabled instances that accept writes, and are not the recorded primary.
-    fn rivals(&self) -> Vec<&Arc<Instance>> {
+    fn rivals(&self) -> Vec<&Listed> {
         let rivals = self.primary_record().into_iter().flat_map(PrimaryRecord::rivals);
         let listed = rivals.filter_map(|(server, _)| self.instances.get_by_id(server));
         listed.filter(|one| one.enabled).collect()
@@ -77,14 +75,13 @@ impl ServiceSnapshot {
 
     /// Returns the confirmed primaries, if the service declares that it has one. While another writable
     /// server is held back beside a listed primary, both count.
-    pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
+    pub fn primaries(&self) -> Option<Vec<&Listed>> {
         self.declares_single_primary().then(|| {
-            let mut listed: Vec<_> =
-                self.instances.iter().filter(|one| roles::is_listed_primary(one)).collect();
+            let mut listed: Vec<_> = self.instances.iter().filter(|one| one.is_primary()).collect();
             let mut held_back = self.rivals();
-            held_back.retain(|one| !roles::is_listed_primary(one));
+            held_back.retain(|one| !one.is_primary());
             if listed.is_empty() || held_back.is_empty() {
-                listed.retain(|one| roles::is_confirmed_primary(one));
+                listed.retain(|one| one.is_confirmed_primary());
                 return listed;
             }
             [listed, held_back].concat()
@@ -95,12 +92,12 @@ impl ServiceSnapshot {
     pub fn primary_status(&self) -> Option<PrimaryStatus> {
         let record = self.primary_record();
         let recorded = record.and_then(|record| record.primary());
-        let rival = |instance: &Arc<Instance>| {
+        let rival = |instance: &Listed| {
             let id = instance.metadata_id();
             let standing = record.and_then(|record| record.servers().get(&id)).map(|known| known.standing);
             RivalServer {
                 server: ServerAddress::from_id(&id),
-                is_listed: roles::is_listed_primary(instance),
+                is_listed: instance.is_primary(),
                 is_promoted: standing == Some(ServerStanding::Promoted),
             }
         };
@@ -108,7 +105,7 @@ impl ServiceSnapshot {
             has_record: record.is_some(),
             recorded: recorded.map(|recorded| ServerAddress::from_id(&recorded.server)),
             since: recorded.map(|recorded| recorded.since.0),
-            is_working: self.instances.iter().any(|one| roles::is_listed_primary(one)),
+            is_working: self.instances.iter().any(Listed::is_primary),
             lacks_roles: record.is_some_and(|record| !record.has_roles())
                 && self.instances.iter().any(|one| one.enabled && one.healthy),
             rivals: self.rivals().into_iter().take(MAX_NAMED_RIVALS).map(rival).collect(),

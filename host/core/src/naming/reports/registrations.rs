@@ -5,6 +5,7 @@
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, InstanceSortKey};
+use crate::listed::Listed;
 use crate::naming::Naming;
 use crate::naming::lists::calls::DecidedInstance;
 use crate::naming::lists::query::{ExclusionStep, InstanceQuery};
@@ -55,17 +56,19 @@ impl Naming {
             let mut seen = HashSet::default();
             let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             let omitted = self.omitted_by_checks(entry);
-            let is_omitted = |instance: &Instance| {
+            let is_omitted = |instance: &Arc<Instance>| {
                 let listed = entry.snapshot.as_ref().and_then(|list| list.instances.get(instance.sort_key()));
                 // Only the next snapshot decides on a newcomer that has just registered.
-                omitted.contains(&instance.sort_key()) || (listed.is_none() && instance.awaits_admission())
+                let is_newcomer = || Listed::from_rendered(instance.clone()).awaits_admission();
+                omitted.contains(&instance.sort_key()) || (listed.is_none() && is_newcomer())
             };
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
             let shown = shown.filter(|instance| !instance.ephemeral || !is_omitted(instance));
             let served = |instance: &Instance| entry.snapshot.as_ref()?.substitute(instance).cloned();
+            let listed = shown.map(|one| served(one).unwrap_or_else(|| self.as_listed(key, one)));
             RegisteredService {
                 service: key.clone(),
-                instances: shown.map(|one| served(one).unwrap_or_else(|| self.as_listed(key, one))).collect(),
+                instances: listed.map(|one| one.rendered().clone()).collect(),
                 departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
             }
         };

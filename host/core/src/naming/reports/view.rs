@@ -5,10 +5,10 @@ use crate::cluster::NodeId;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::listed::{Corrections, Listed};
 use crate::named_check::CheckSource;
 use crate::naming::TargetId;
 use crate::naming::last_contact::ContactSource;
-use crate::naming::lists::draft::with_overlay;
 use crate::naming::registry::Publication;
 use crate::naming::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
 use crate::time::Millis;
@@ -30,8 +30,8 @@ pub struct PublisherView {
 pub struct HealthExplanation {
     /// Its target, if a check probes it.
     pub target: Option<TargetId>,
-    /// The instance with its overlay applied.
-    pub instance: Arc<Instance>,
+    /// The instance as it is listed.
+    pub instance: Listed,
     /// The effective checker; `None` for an ephemeral instance that is not checked.
     pub checker: Option<String>,
     /// Whether its check leaves it out, because it is registered in a batch.
@@ -163,17 +163,13 @@ impl Naming {
         all.map(|all| all.by_client().values().cloned().collect()).unwrap_or_default()
     }
 
-    /// Returns `instance` with its overlay, its mask and the recorded primary applied.
-    pub(in crate::naming) fn as_listed(
-        &self,
-        service: &ServiceKey,
-        instance: &Arc<Instance>,
-    ) -> Arc<Instance> {
-        let instance = with_overlay(self.registry.overlays.get(service), instance);
-        let mask = self.checks.masks(service).and_then(|masks| masks.get(&instance.metadata_id()));
-        let masked = mask.map(|mask| mask.apply(&instance)).map_or(instance, Arc::new);
-        let corrected = self.checks.primary_rules(service).and_then(|rules| rules.apply(&masked));
-        corrected.map_or(masked, Arc::new)
+    /// Returns `instance` as the next snapshot would list it.
+    pub(in crate::naming) fn as_listed(&self, service: &ServiceKey, instance: &Arc<Instance>) -> Listed {
+        let id = instance.metadata_id();
+        let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&id));
+        let mask = self.checks.masks(service).and_then(|masks| masks.get(&id)).copied();
+        let primary = self.checks.primary_rules(service);
+        Listed::new(instance, overlay, Corrections { mask, primary: primary.as_ref() })
     }
 
     /// Advances the next probe of an explained instance that is passing, to at most one per second.

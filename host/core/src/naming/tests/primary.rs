@@ -3,7 +3,7 @@
 use super::facts::{PRIMARY, REPLICA, listed, node, pairs, role, select};
 use super::roles::{SINGLE_PRIMARY, deregister, primaries, shown};
 use super::*;
-use crate::instance_health::Health;
+use crate::listed::Health;
 use Outcome::{Failed, FailedNow, Passed};
 
 type Answer = (Outcome, &'static [(&'static str, &'static str)]);

@@ -4,7 +4,7 @@ use super::*;
 
 fn snapshot(threshold: Option<f32>, instances: &[(u16, &str, bool, bool)]) -> ServiceSnapshot {
     let make = |(port, cluster, healthy, enabled): &(u16, &str, bool, bool)| {
-        Arc::new(Instance {
+        crate::Listed::from(Instance {
             cluster: (*cluster).into(),
             healthy: *healthy,
             enabled: *enabled,

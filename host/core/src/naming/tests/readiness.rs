@@ -2,6 +2,7 @@
 
 use super::bindings::{check, connection, namespace};
 use super::*;
+use crate::Listed;
 use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
 use crate::check_state::CheckState::{self, Failing, Passing, Pending};
 use crate::check_state::{CheckUpdate, Finding};
@@ -25,7 +26,7 @@ fn node(check: BoundCheck) -> TestNode {
 }
 
 impl TestNode {
-    fn instance(&self, port: u16) -> &Instance {
+    fn instance(&self, port: u16) -> &Listed {
         self.published[&web()].instances.iter().find(|one| one.port == port).unwrap()
     }
 
@@ -39,7 +40,7 @@ impl TestNode {
 
     fn may_drain(&self, ports: &[u16]) -> bool {
         let origins = self.naming.origins(self.now, &web());
-        let is_leaving = |one: &Instance| ports.contains(&one.port) || origins.is_departing(one);
+        let is_leaving = |one: &Listed| ports.contains(&one.port) || origins.is_departing(one);
         let replacements = self.published[&web()].replacements(is_leaving);
         ports.iter().all(|port| replacements.count_for(self.instance(*port)) > 0)
     }
@@ -372,7 +373,7 @@ fn provider_whose_saved_instance_was_failing_returns_as_no_newcomer() {
     let mut first = node(readiness("HTTP"));
     first.run_failing(&[1]);
     assert_eq!(first.state(1), Failing);
-    let saved = [1, 2].map(|port| first.instance(port).clone()).to_vec();
+    let saved = [1, 2].map(|port| Instance::clone(first.instance(port))).to_vec();
 
     let mut restarted = TestNode::new(NamingOptions::default());
     restarted.bind(namespace(), Some(readiness("HTTP")));
@@ -407,7 +408,7 @@ fn saved_instance_is_held_back_once_a_new_member_has_the_binding() {
     let mut first = node(readiness("HTTP"));
     first.publish(3, vec![at(3)]);
     assert_eq!(first.run_failing(&[3]), [[1, 2]]);
-    let saved = [1, 2, 3].map(|port| first.instance(port).clone()).to_vec();
+    let saved = [1, 2, 3].map(|port| Instance::clone(first.instance(port))).to_vec();
 
     let mut new = TestNode::new(NamingOptions::default());
     new.step(|naming, now| naming.restore_last_known(now, [(web(), saved)]));

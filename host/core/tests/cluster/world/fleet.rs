@@ -7,7 +7,7 @@ use muster_core::naming::{Heartbeat, ProbeJob, ServiceSnapshot};
 use muster_core::persist::Command;
 use muster_core::plugin::Outcome;
 use muster_core::service::{CheckerSettings, ClusterSettings};
-use muster_core::{ClientId, Instance, ServiceKey};
+use muster_core::{ClientId, Instance, Listed, ServiceKey};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -290,7 +290,7 @@ impl World {
         };
         let Some(drained) = list.instances.iter().find(|one| one.weight == own.weight) else { return };
         let origins = self.origins_at(node);
-        let is_leaving = |one: &Instance| one.port == own.port || origins.is_departing(one);
+        let is_leaving = |one: &Listed| one.port == own.port || origins.is_departing(one);
         let is_replaced = if self.has_bug(InjectedBug::CountsPendingReplacements) {
             list.instances.iter().any(|one| one.healthy && one.enabled && !is_leaving(one))
         } else {

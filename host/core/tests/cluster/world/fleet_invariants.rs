@@ -4,10 +4,11 @@ use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::{FLEET_IP, shop};
 use super::invariants::{Invariant, assert_invariant};
 use super::{EPOCH, FAULT_PERIOD, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
+use muster_core::Listed;
 use muster_core::check_state::CheckState::{Failing, Passing};
 use muster_core::cluster::DistroMessage;
 use muster_core::events::{Event, EventKind, ServiceUpdate};
-use muster_core::instance_health::Health;
+use muster_core::listed::Health;
 use muster_core::naming::{Effect, InstanceQuery, Origins, ServiceSnapshot, ServiceState};
 use muster_core::persist::Command;
 use muster_core::{Instance, Millis};
@@ -23,7 +24,7 @@ const AGREED_WITHIN: u64 = 11_000;
 /// By now every startup period has ended, and every overlay without an instance has expired.
 const STEADY_AT: u64 = SETTLED_AT - 30_000;
 
-fn is_passing(instance: &Instance) -> bool {
+fn is_passing(instance: &Listed) -> bool {
     instance.healthy && instance.check_state() == Some(Passing)
 }
 
@@ -263,7 +264,7 @@ impl World {
     }
 
     /// Asserts that a passing instance has left one that works, or whose end the leader cannot know yet.
-    pub(super) fn assert_drain_leaves_working_instance(&self, list: &ServiceSnapshot, drained: &Instance) {
+    pub(super) fn assert_drain_leaves_working_instance(&self, list: &ServiceSnapshot, drained: &Listed) {
         let is_left = list.instances.iter().map(|one| self.fleet.process(one)).any(|process| {
             let is_disconnected = process.has_stopped && process.uses_grpc;
             let delay = if is_disconnected { PROPAGATION_DELAY } else { DETECTED_WITHIN };

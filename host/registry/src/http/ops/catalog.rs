@@ -10,9 +10,9 @@ use crate::naming::PublishedServices;
 use crate::wire::Hosts;
 use http::StatusCode;
 use muster_api::naming::NacosServiceSummary;
+use muster_core::Listed;
 use muster_core::access::Principal;
 use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
-use muster_core::instance::Instance;
 use muster_core::naming::{Calls, InstanceQuery, ServiceSnapshot};
 use muster_protocols::http::PageRequest;
 use muster_wasm::PluginHost;
@@ -25,12 +25,8 @@ const CHEAP_ITEMS_PER_INSTANCE: usize = 10;
 
 /// Returns an instance with its actual health, or as unhealthy while it is held back. Gateways and sync
 /// tools choose their targets from Nacos's administrative views too.
-pub(super) fn reported(snapshot: &ServiceSnapshot, instance: &Arc<Instance>) -> Arc<Instance> {
-    if snapshot.is_held_back(instance) {
-        Arc::new(Instance { healthy: false, ..Instance::clone(instance) })
-    } else {
-        instance.clone()
-    }
+pub(super) fn reported(snapshot: &ServiceSnapshot, instance: &Listed) -> Listed {
+    if snapshot.is_held_back(instance) { instance.shown_as(false) } else { instance.clone() }
 }
 
 fn summary(snapshot: &ServiceSnapshot) -> NacosServiceSummary {
@@ -187,14 +183,14 @@ pub(crate) fn instances_of_cluster(
     call: &Call<'_>,
     service: &ServiceKey,
     cluster: &str,
-) -> Result<Vec<Arc<Instance>>, ApiError> {
+) -> Result<Vec<Listed>, ApiError> {
     let missing = |text| ApiError::coded(StatusCode::NOT_FOUND, codes::SERVER_ERROR, text);
     let published = call.app.lists.current(service)?;
     let published = published.ok_or_else(|| {
         missing(format!("service {} is not found!", service.grouped()))
             .with_reason(&service_not_found(service))
     })?;
-    let is_in_cluster = |instance: &&Arc<Instance>| *instance.cluster == *cluster;
+    let is_in_cluster = |instance: &&Listed| *instance.cluster == *cluster;
     let found = published.snapshot.instances.iter().filter(is_in_cluster);
     let found: Vec<_> = found.map(|one| reported(&published.snapshot, one)).collect();
     if found.is_empty() {
@@ -206,12 +202,13 @@ pub(crate) fn instances_of_cluster(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_core::Instance;
     use muster_core::service::ServiceMetadata;
 
     fn snapshot(threshold: f32, healthy: &[bool]) -> ServiceSnapshot {
         let instance = |(port, healthy): (usize, &bool)| {
             let port = u16::try_from(port).unwrap();
-            Arc::new(Instance { healthy: *healthy, ..Instance::new("10.0.0.5", port) })
+            Listed::from(Instance { healthy: *healthy, ..Instance::new("10.0.0.5", port) })
         };
         ServiceSnapshot {
             key: ServiceKey::new("", "", "orders"),

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use muster_api::naming::UpdatedInstances;
 use muster_base::log_limit::LogLimit;
+use muster_core::Listed;
 use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
@@ -26,7 +27,6 @@ use muster_core::validate;
 use muster_protocols::http::HttpResult;
 use serde::Serialize;
 use std::collections::HashSet;
-use std::sync::Arc;
 
 /// Registers the instance that the parameters describe.
 pub(crate) async fn register(call: &Call<'_>) -> HttpResult {
@@ -147,7 +147,7 @@ pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), Ap
 }
 
 /// Returns the instance at `ip` and `port` in the requested service cluster, or 404 (N075, N076).
-pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance>, ApiError> {
+pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Listed, ApiError> {
     let (ip, port) = forms::address(call)?;
     let cluster = forms::cluster(call);
     let published = call.app.lists.current(service)?;
@@ -400,7 +400,7 @@ fn select_instances(
     call: &Call<'_>,
     snapshot: &ServiceSnapshot,
     entries: &HashSet<(String, u16, String)>,
-) -> Vec<Arc<Instance>> {
+) -> Vec<Listed> {
     let kind = match call.params.or("consistencyType", "") {
         "ephemeral" => Some(true),
         "persist" => Some(false),
@@ -431,7 +431,7 @@ pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<InstanceStatuses, A
     let service = ServiceKey::from_grouped(namespace, grouped);
     call.authorize(&service)?;
     let published = call.app.lists.current(&service)?;
-    let line = |i: Arc<Instance>| format!("{}:{}_{}", i.ip, i.port, i.healthy);
+    let line = |i: Listed| format!("{}:{}_{}", i.ip, i.port, i.healthy);
     let ips = published.map(|published| {
         let snapshot = &published.snapshot;
         snapshot.instances.iter().map(|one| line(catalog::reported(snapshot, one))).collect()

@@ -134,7 +134,7 @@ impl HostState {
             }
             self.instances.push(found);
         }
-        let others = service.instances.iter().map(|one| &**one).filter(|one| !host.has(one));
+        let others = service.instances.iter().filter(|one| !host.has(one));
         self.refusals.extend(irreplaceable.map(|drained| DrainRefusal {
             namespace_id: key.namespace().to_owned(),
             group_name: key.group().to_owned(),

@@ -10,14 +10,14 @@ use muster_api::explain::{
 };
 use muster_base::clock::Clock;
 use muster_core::Instance;
-use muster_core::facts::{FACT_PREFIX, KEY_STALE};
-use muster_core::instance_health::Health;
+use muster_core::facts::FACT_PREFIX;
+use muster_core::listed::Health;
+use muster_core::listed::{FactAge, Listed};
 use muster_core::naming::{
     self, Calls, Decision, ExclusionStep, HealthExplanation, InstanceQuery, Protection, ServiceSnapshot,
     ThresholdCheck,
 };
 use serde_json::Number;
-use std::sync::Arc;
 
 fn profile(HealthExplanation { profile, origins, .. }: &HealthExplanation) -> CheckProfile {
     let parameter = |name: &str, value: Number| {
@@ -67,7 +67,7 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Instanc
         standby: false,
         unready: false,
         published_facts: facts.collect(),
-        facts_stale: metadata.get(KEY_STALE).is_some(),
+        facts_stale: found.instance.status().facts == FactAge::Stale,
         overrides: None,
         registered: None,
         profile: profile(found),
@@ -188,7 +188,7 @@ fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<E
     let protected = explanation.result.protected;
     let mut shown = explanation.result.instances.iter();
     let mut position = 0_u32; // Index among the query's results.
-    let render = |(instance, excluded_by): (&Arc<Instance>, &Option<ExclusionStep>)| {
+    let render = |(instance, excluded_by): (&Listed, &Option<ExclusionStep>)| {
         let mut excluded_by = excluded_by.map(step_kind);
         if excluded_by.is_none() {
             let is_selected = indices.is_none_or(|indices| indices.binary_search(&position).is_ok());
@@ -280,6 +280,7 @@ mod tests {
     use muster_core::{Millis, ServiceKey};
     use muster_settings::FilterPolicy;
     use serde_json::json;
+    use std::sync::Arc;
     use std::time::Duration;
 
     fn explanation() -> InstanceExplanation {
@@ -288,7 +289,7 @@ mod tests {
             CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
         let found = HealthExplanation {
             target: None,
-            instance: Arc::new(Instance::new("10.0.0.5", 3306)),
+            instance: Listed::from(Instance::new("10.0.0.5", 3306)),
             checker: Some("TCP".into()),
             is_skipped_batch: false,
             check_port: None,
@@ -326,7 +327,7 @@ mod tests {
 
     fn snapshot() -> ServiceSnapshot {
         let instance = |(port, cluster, healthy, enabled): (u16, &str, bool, bool)| {
-            Arc::new(Instance {
+            Listed::from(Instance {
                 cluster: cluster.into(),
                 healthy,
                 enabled,

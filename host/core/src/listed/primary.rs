@@ -1,0 +1,98 @@
+//! Makes the list of a service follow its [recorded primary](crate::primary).
+//!
+//! The health and the facts of a server are separate writes, which may be lost or arrive in any order. The
+//! record overrules them here, so that every reader of the list sees one primary at most. It makes no server
+//! healthy.
+
+use super::status::{Committed, FactAge, Findings, Health, ListedRole, Ruling};
+use crate::instance::Instance;
+use crate::primary::{PrimaryRecord, ServerObservation};
+use crate::roles::Role;
+use std::collections::BTreeSet;
+
+/// The record of a service, as this member applies it.
+pub(crate) struct PrimaryRules<'a> {
+    record: &'a PrimaryRecord,
+    has_roles: bool,
+    /// The admitted servers that this member gives no writers, because it cannot report what it saw.
+    doubts: &'a BTreeSet<String>,
+}
+
+/// A difference between the committed state of an instance and its listing.
+enum Correction {
+    /// It is unhealthy, and has failed in this role.
+    Reject(ListedRole),
+    /// It gets no calls until its role is recorded.
+    HoldBack,
+    /// It keeps its health, and loses the role primary.
+    Demote,
+    /// It has the role primary, although that fact is not committed, or has changed too often.
+    Promote,
+}
+
+impl<'a> PrimaryRules<'a> {
+    pub(crate) fn new(record: &'a PrimaryRecord, doubts: &'a BTreeSet<String>) -> Self {
+        Self { record, has_roles: record.has_roles(), doubts }
+    }
+
+    pub(super) fn correct(&self, findings: &mut Findings, instance: &Instance, committed: &Committed<'_>) {
+        match self.correction(findings, instance) {
+            Some(Correction::Reject(role)) => {
+                findings.is_reported_down = findings.health(instance, committed) == Health::ReportedDown;
+                findings.is_healthy = false;
+                findings.rejected_role = Some(role);
+                findings.ruling = Some(Ruling::Rejected);
+                findings.demote();
+            }
+            Some(Correction::HoldBack) => {
+                findings.ruling = Some(Ruling::HeldBack);
+                findings.demote();
+            }
+            Some(Correction::Demote) => findings.demote(),
+            Some(Correction::Promote) => findings.role = Some(ListedRole::PRIMARY),
+            None => {}
+        }
+    }
+
+    fn correction(&self, findings: &Findings, instance: &Instance) -> Option<Correction> {
+        let id = instance.metadata_id();
+        let is_admitted = self.record.admits(&id);
+        let published = findings.role.and_then(ListedRole::known);
+        let check = &instance.check;
+        let observation = self.record.servers().get(&id).map(|known| known.observation);
+        let expects_role = self.has_roles || (self.record.has_departed() && check.awaits_first_role());
+        match observation {
+            _ if is_admitted && self.doubts.contains(&id) => Some(Correction::Reject(ListedRole::Unknown)),
+            Some(observation) if is_admitted && observation.can_take_writes() => {
+                // Stale facts may be those of a server that has been demoted since.
+                let lacks_role = published != Some(Role::Primary) && findings.facts != FactAge::Stale;
+                (lacks_role && findings.is_healthy && observation.role.is_some())
+                    .then_some(Correction::Promote)
+            }
+            _ if !expects_role && published != Some(Role::Primary) => None,
+            // This includes a replica that does not respond, which is no standby.
+            Some(ServerObservation { role: None, is_passing: false, .. }) => {
+                Some(Correction::Reject(ListedRole::Unknown))
+            }
+            Some(ServerObservation { role: Some(Role::Primary), .. }) if is_admitted => {
+                findings.is_healthy.then_some(Correction::Reject(ListedRole::PRIMARY))
+            }
+            Some(ServerObservation { role: Some(Role::Primary), .. }) => {
+                Some(Correction::Reject(ListedRole::PRIMARY))
+            }
+            Some(ServerObservation { role: Some(Role::Replica), is_passing, .. }) => {
+                // A lagging replica has no rejected role, so that the protection threshold can revive it.
+                let has_own_facts = published == Some(Role::Replica) || findings.has_rejected_role();
+                let is_consistent = if findings.is_healthy { is_passing } else { has_own_facts };
+                Some(if is_consistent { Correction::Demote } else { Correction::Reject(ListedRole::REPLICA) })
+            }
+            // The check is being removed, and the record has yet to lose its last servers.
+            None if published.is_none() && check.revision().is_none() && self.record.primary().is_none() => {
+                None
+            }
+            Some(_) | None if findings.is_healthy => Some(Correction::HoldBack),
+            Some(_) | None if findings.has_rejected_role() => Some(Correction::Demote),
+            Some(_) | None => Some(Correction::Reject(ListedRole::Unknown)),
+        }
+    }
+}
