@@ -4,7 +4,7 @@
 //! change at any time. Such an address is therefore checked again even while the node is connected.
 
 use muster_core::cluster::NodeId;
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::sole_voter::Contact;
 use muster_core::persist::PREVIOUS_RELEASE;
 use muster_raft::IdentityRejection;
@@ -23,10 +23,10 @@ const MAX_FAILED_CHECKS: u32 = 3;
 pub enum ConnectFailure {
     /// The two members have no secret in common.
     #[error("the handshake fails because the two members do not have the same cluster.secret")]
-    SecretMismatch(Standing),
+    SecretMismatch(QuorumHistory),
     /// The node there is of another cluster.
     #[error("it belongs to another Raft group, so the two exchange no data")]
-    ForeignGroup(Standing),
+    ForeignGroup(QuorumHistory),
     /// The node there is of a group that a recovery has given up, and has withdrawn.
     #[error("it still has the data of a Raft group that `muster raft recover` has given up")]
     FormerGroup,
@@ -89,12 +89,14 @@ pub enum ConnectFailure {
 }
 
 impl ConnectFailure {
-    /// Returns the standing of a peer that rejects this node as much as this node rejects it.
-    pub(super) const fn rejecting_peer(&self) -> Option<Standing> {
+    /// Returns the quorum history of a peer that rejects this node as much as this node rejects it.
+    pub(super) const fn rejecting_peer(&self) -> Option<QuorumHistory> {
         match self {
-            Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(*standing),
+            Self::SecretMismatch(quorum_history) | Self::ForeignGroup(quorum_history) => {
+                Some(*quorum_history)
+            }
             // It never withdraws, so this node does unless it has a quorum.
-            Self::OlderRelease => Some(Standing::Fit),
+            Self::OlderRelease => Some(QuorumHistory::Fit),
             Self::FormerGroup
             | Self::FormerGroupServes
             | Self::Recovered

@@ -8,7 +8,7 @@ use super::link;
 use super::links::MemberLink;
 use super::secure::{self, HandshakeError, PeerHello, SessionReader, SessionWriter};
 use muster_core::cluster::PORT_OFFSET;
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_core::persist::MIN_COMMAND_LEVEL;
 use muster_raft::{IdentityError, PeerGuard, RaftGroupId};
@@ -107,7 +107,7 @@ impl ClusterHub {
             });
         }
         let is_foreign = self.is_foreign(hello.group());
-        if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
+        if is_foreign { Err(ConnectFailure::ForeignGroup(hello.quorum_history)) } else { Ok(()) }
     }
 
     /// Returns whether this node would join the group of a peer that its member list does not lead to, such
@@ -160,7 +160,7 @@ impl ClusterHub {
             port.ok_or_else(|| DialError::other("the member port for this address is out of range"))?;
         let host = host.trim_matches(['[', ']']);
         let first = self.state().attempts.get(address).map_or(0, |attempt| attempt.key);
-        let mut standing = Standing::Unproven;
+        let mut quorum_history = QuorumHistory::Unproven;
         for (position, key) in self.options().psk.keys_from(first) {
             let stream = muster_client::connect_tcp((host, port)).await.map_err(DialError::of_connect)?;
             let hello = adjust(self.hello().await.map_err(DialError::Other)?);
@@ -169,11 +169,11 @@ impl ClusterHub {
                     self.state().attempts.entry(address.to_owned()).or_default().key = position;
                     return Ok(session);
                 }
-                Err(HandshakeError::Secret(stated)) => standing = stated,
+                Err(HandshakeError::Secret(stated)) => quorum_history = stated,
                 Err(error) => return Err(DialError::other(error)),
             }
         }
-        Err(ConnectFailure::SecretMismatch(standing).into())
+        Err(ConnectFailure::SecretMismatch(quorum_history).into())
     }
 
     /// Records that `address` leads to the member `id`, or with `None` to this node.

@@ -260,14 +260,14 @@ impl ClusterHub {
 
     pub(super) async fn hello(&self) -> Result<PeerHello, String> {
         let claim = self.store().claim().await.map_err(|error| error.to_string())?;
-        let (standing, sole_voter) = self.own_standing().await;
+        let (quorum_history, sole_voter) = self.own_quorum_history().await;
         let awaits_members = self.awaits_members().await;
         Ok(PeerHello {
             id: self.options.id.0,
             incarnation: self.incarnation,
             address: self.options.address.clone(),
             claim: Some(claim),
-            standing,
+            quorum_history,
             is_founder: self.store().is_founder(),
             sole_voter,
             awaits_members,

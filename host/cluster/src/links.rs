@@ -4,7 +4,7 @@ use super::attempts::ConnectFailure;
 use super::frame::own;
 use super::request_handlers::{CallBody, RequestKind};
 use super::send_queue::{OutboundFrames, SendQueue};
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
 use parking_lot::Mutex;
@@ -214,14 +214,14 @@ impl MemberLinks {
         self.0.connect_failures.lock().get(address).cloned()
     }
 
-    /// Returns the standing of each listed member that has another secret or another Raft group.
+    /// Returns the quorum history of each listed member that has another secret or another Raft group.
     /// For a sole voter, [`Self::yielded_to`] accounts for other groups instead.
-    pub fn rejections(&self, is_sole_voter: bool) -> Vec<Standing> {
-        let standing = |failure: &ConnectFailure| match failure {
+    pub fn rejections(&self, is_sole_voter: bool) -> Vec<QuorumHistory> {
+        let quorum_history = |failure: &ConnectFailure| match failure {
             ConnectFailure::ForeignGroup(_) if is_sole_voter => None,
             _ => failure.rejecting_peer(),
         };
-        self.0.connect_failures.lock().values().filter_map(standing).collect()
+        self.0.connect_failures.lock().values().filter_map(quorum_history).collect()
     }
 
     /// Returns the listed address of the node to which this one, a sole voter, has yielded.

@@ -4,11 +4,11 @@
 //! follow, carrying the identities, then encrypted chunks. Everything after the preamble has a 2-byte
 //! big-endian length prefix.
 //!
-//! A responder that has another secret sends its [`Standing`] instead of its handshake message, in one byte
-//! of plain text. That tells no more than its readiness does.
+//! A responder that has another secret sends its [`QuorumHistory`] instead of its handshake message, in one
+//! byte of plain text. That tells no more than its readiness does.
 
 use muster_base::secret::{Secret, is_well_known};
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::sole_voter::Contender;
 use muster_raft::{FormerGroup, IdentityClaim, RaftGroupId};
 use serde::{Deserialize, Serialize};
@@ -104,7 +104,8 @@ pub(super) struct PeerHello {
     pub(super) claim: Option<IdentityClaim>,
     /// Decides which of two members of different Raft groups withdraws.
     #[serde(default)]
-    pub(super) standing: Standing,
+    #[serde(rename = "standing")]
+    pub(super) quorum_history: QuorumHistory,
     /// Whether it started its group without data.
     #[serde(default)]
     pub(super) is_founder: bool,
@@ -142,7 +143,7 @@ pub(super) enum HandshakeError {
     #[error("the peer is not a member port, or does not speak protocol version {}", PREAMBLE[7])]
     Preamble,
     #[error("the peer does not have the same cluster.secret")]
-    Secret(Standing),
+    Secret(QuorumHistory),
     #[error("invalid hello from the peer: {0}")]
     PeerHello(serde_json::Error),
     #[error("noise: {0}")]
@@ -165,7 +166,7 @@ pub(super) async fn initiate(
     // A peer that cannot decrypt the hello may close the connection without a response.
     let response = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-            HandshakeError::Secret(Standing::default())
+            HandshakeError::Secret(QuorumHistory::default())
         }
         _ => HandshakeError::Io(error),
     })?;
@@ -184,8 +185,8 @@ pub(super) async fn respond(
     let first = read_chunk(&mut stream, &mut buffer).await?;
     let mut payload = vec![0; MAX_CHUNK_BYTES];
     let Some((mut noise, length)) = read_first_message(psk, &first, &mut payload)? else {
-        write_chunk(&mut stream, &[own_hello.standing as u8]).await?;
-        return Err(HandshakeError::Secret(Standing::Unproven));
+        write_chunk(&mut stream, &[own_hello.quorum_history as u8]).await?;
+        return Err(HandshakeError::Secret(QuorumHistory::Unproven));
     };
     let hello: PeerHello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
     let own_hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
@@ -231,8 +232,9 @@ fn finish(
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
     let mut payload = vec![0; MAX_CHUNK_BYTES];
     let length = noise.read_message(response, &mut payload).map_err(|_| {
-        let stated = [Standing::Proven, Standing::Fit].into_iter().find(|one| response == [*one as u8]);
-        HandshakeError::Secret(stated.unwrap_or(Standing::Unproven))
+        let stated =
+            [QuorumHistory::Proven, QuorumHistory::Fit].into_iter().find(|one| response == [*one as u8]);
+        HandshakeError::Secret(stated.unwrap_or(QuorumHistory::Unproven))
     })?;
     let hello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
     let (reader, writer) = split_session(stream, noise)?;
@@ -352,7 +354,7 @@ mod tests {
             incarnation: id * 7,
             address: format!("10.0.0.{id}:8848"),
             claim: None,
-            standing: Standing::Proven,
+            quorum_history: QuorumHistory::Proven,
             is_founder: false,
             sole_voter: None,
             awaits_members: false,
@@ -398,7 +400,7 @@ mod tests {
     #[tokio::test]
     async fn different_secrets_fail_on_both_sides() {
         let (first, other) = pair("a secret of some length", "another one of some length").await;
-        assert!(matches!(first.err().unwrap(), HandshakeError::Secret(Standing::Proven)));
+        assert!(matches!(first.err().unwrap(), HandshakeError::Secret(QuorumHistory::Proven)));
         assert!(matches!(other.err().unwrap(), HandshakeError::Secret(_)));
     }
 

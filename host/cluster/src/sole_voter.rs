@@ -5,7 +5,7 @@ use super::hub::{ClusterHub, HubError};
 use super::secure::PeerHello;
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::sole_voter::{Contact, Contender, Outcome, ServiceRecord, SoleVoter, Surroundings};
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,11 +128,11 @@ impl ClusterHub {
         })
     }
 
-    /// Returns this node's standing for a handshake, and its description if it is a sole voter.
-    pub(super) async fn own_standing(&self) -> (Standing, Option<Contender>) {
+    /// Returns this node's quorum history for a handshake, and its description if it is a sole voter.
+    pub(super) async fn own_quorum_history(&self) -> (QuorumHistory, Option<Contender>) {
         let store = self.store();
         if !self.is_sole_voter() {
-            return (store.fitness().standing(), None);
+            return (store.fitness().quorum_history(), None);
         }
         self.refresh_has_data().await;
         let own = self.state().sole_voter.clone();
@@ -143,7 +143,7 @@ impl ClusterHub {
             contender.outcome = Outcome::Serving;
         }
         let gives_way = own.yields_to_any_member(store.is_founder());
-        (if gives_way { Standing::Unproven } else { fitness.standing() }, Some(contender))
+        (if gives_way { QuorumHistory::Unproven } else { fitness.quorum_history() }, Some(contender))
     }
 
     /// Records the node that has answered at `address`, or with `None` that the handshake has failed.
@@ -152,7 +152,7 @@ impl ClusterHub {
             Some(hello) if hello.group().is_none() => Contact::Groupless,
             Some(hello) if self.is_of_former_group(hello) => Contact::Unknown,
             Some(hello) if self.is_foreign(hello.group()) || hello.id == self.options().id.0 => {
-                hello.sole_voter.clone().map_or(Contact::Member(hello.standing), Contact::SoleVoter)
+                hello.sole_voter.clone().map_or(Contact::Member(hello.quorum_history), Contact::SoleVoter)
             }
             Some(_) | None => Contact::Unknown,
         };

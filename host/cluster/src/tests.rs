@@ -5,7 +5,7 @@ use crate::*;
 use muster_base::clock::Clock;
 use muster_base::secret::Secret;
 use muster_base::tasks::Tasks;
-use muster_core::cluster::fitness::Standing;
+use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::{DistroMessage, MemberView, NodeId, PORT_OFFSET};
 use muster_core::persist::MIN_COMMAND_LEVEL;
 use muster_core::plugin::FoundMember;
@@ -85,7 +85,7 @@ async fn connect(claim: Value) -> ([bool; 2], Option<ConnectFailure>) {
     while !when_dialling && links.connect_failure(&peer_address).is_none() {
         sleep(Duration::from_millis(10)).await;
     }
-    assert_eq!(links.rejections(false), Vec::from_iter((!when_dialling).then_some(Standing::Fit)));
+    assert_eq!(links.rejections(false), Vec::from_iter((!when_dialling).then_some(QuorumHistory::Fit)));
     store.shutdown().await.unwrap();
     ([when_dialling, when_dialled], links.connect_failure(&peer_address))
 }

@@ -34,7 +34,7 @@ pub struct LivenessInquiry {
 /// Registration state of the provider behind a seed, which is an instance of another registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SeedStanding {
+pub enum ProviderLocation {
     /// With the other registry.
     Remote,
     /// Here. The seed is a leftover, and is hidden.
@@ -56,7 +56,8 @@ pub struct SeedRecord {
     /// Time until it expires.
     pub remaining: Millis,
     /// Registration state of its provider.
-    pub standing: SeedStanding,
+    #[serde(rename = "standing")]
+    pub location: ProviderLocation,
     /// Whether the other registry no longer lists it.
     #[serde(default)]
     pub is_omitted: bool,

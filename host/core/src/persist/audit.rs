@@ -223,7 +223,7 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             ..service.clone()
         })),
         Some(Row::CheckBinding(binding)) => serde_json::to_string(&json!({ "CheckBinding": binding.check })),
-        // The standings of the other servers follow from probes.
+        // The claims of the other servers follow from probes.
         Some(Row::Primary(record)) => {
             let server = record.primary().map(|primary| &primary.server);
             serde_json::to_string(&json!({ "Primary": { "server": server } }))

@@ -13,7 +13,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use server::{ServerObservation, ServerRecord, ServerStanding};
+pub use server::{PrimaryClaim, ServerObservation, ServerRecord};
 
 use crate::roles::Role;
 use crate::time::Millis;
@@ -74,11 +74,11 @@ pub(crate) fn address_of(server: &str) -> &str {
     server.rsplit_once(':').map_or(server, |(address, _)| address)
 }
 
-/// A time after which the standing of a server changes.
+/// A time after which the claim of a server changes.
 ///
 /// The probing member measures it on its monotonic clock, so that no wrong date moves the writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StandingWait {
+pub struct ClaimWait {
     /// The revision at which it began.
     pub revision: u64,
     /// Its length.
@@ -94,7 +94,7 @@ pub struct RecordedServer {
     pub since: Millis,
 }
 
-/// The primary of a service, and the standings of its servers.
+/// The primary of a service, and the claims of its servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrimaryRecord {
     primary: Option<RecordedServer>,
@@ -123,15 +123,15 @@ impl PrimaryRecord {
         let mut servers: Vec<_> = servers.iter().collect();
         servers.sort_by_key(|(_, _, is_listed)| !is_listed);
         for (server, observation, is_listed) in servers.into_iter().take(MAX_SERVERS) {
-            let standing = match observation.role {
-                _ if *is_listed => ServerStanding::Inherited,
-                Some(Role::Replica) => ServerStanding::Replica,
-                _ if has_listed => ServerStanding::Excluded,
+            let claim = match observation.role {
+                _ if *is_listed => PrimaryClaim::Inherited,
+                Some(Role::Replica) => PrimaryClaim::Replica,
+                _ if has_listed => PrimaryClaim::Excluded,
                 // It was held back, so the real primary may be the one that does not respond.
-                Some(Role::Primary) if has_silent => ServerStanding::Excluded,
-                _ => ServerStanding::Unknown,
+                Some(Role::Primary) if has_silent => PrimaryClaim::Excluded,
+                _ => PrimaryClaim::Unknown,
             };
-            record.put(server, standing, *observation);
+            record.put(server, claim, *observation);
         }
         record.settle(at);
         record
@@ -148,10 +148,10 @@ impl PrimaryRecord {
     }
 
     /// Returns whether a server gets writers while it passes: it is recorded, or
-    /// [`ServerStanding::Inherited`].
+    /// [`PrimaryClaim::Inherited`].
     pub fn admits(&self, server: &str) -> bool {
         self.is_recorded(server)
-            || self.servers.get(server).is_some_and(|known| known.standing == ServerStanding::Inherited)
+            || self.servers.get(server).is_some_and(|known| known.claim == PrimaryClaim::Inherited)
     }
 
     /// Returns the enabled, writable servers other than the recorded one. Any of them is a conflict.
@@ -178,16 +178,16 @@ impl PrimaryRecord {
         self.servers.get(server).map_or(0, |known| known.revision)
     }
 
-    /// Returns the time after which the standing of a server changes, if nothing else happens.
-    pub fn wait_of(&self, server: &str) -> Option<StandingWait> {
+    /// Returns the time after which the claim of a server changes, if nothing else happens.
+    pub fn wait_of(&self, server: &str) -> Option<ClaimWait> {
         let known = self.servers.get(server)?;
         let is_replica = known.observation.role == Some(Role::Replica) && !known.observation.is_stale;
-        match known.standing {
-            ServerStanding::Promoted => {
-                Some(StandingWait { revision: known.standing_revision, duration: PROMOTION_WINDOW })
+        match known.claim {
+            PrimaryClaim::Promoted => {
+                Some(ClaimWait { revision: known.claim_revision, duration: PROMOTION_WINDOW })
             }
-            ServerStanding::Replica if is_replica && self.is_recorded(server) => {
-                Some(StandingWait { revision: known.revision, duration: DEMOTION_GRACE })
+            PrimaryClaim::Replica if is_replica && self.is_recorded(server) => {
+                Some(ClaimWait { revision: known.revision, duration: DEMOTION_GRACE })
             }
             _ => None,
         }
@@ -202,7 +202,7 @@ impl PrimaryRecord {
         let may_be_added = |one: &ServerObservation| one.role.is_some() && self.servers.len() < MAX_SERVERS;
         match observation {
             Some(observation) if self.servers.contains_key(server) || may_be_added(observation) => {
-                self.put(server, self.next_standing(server, *observation, *has_waited), *observation);
+                self.put(server, self.next_claim(server, *observation, *has_waited), *observation);
                 self.departed.retain(|address| address != address_of(server));
             }
             Some(_) => {}
@@ -220,13 +220,13 @@ impl PrimaryRecord {
         if !self.is_recorded(server) {
             self.hand_over(server, at);
         }
-        self.exclude(|known| matches!(known.standing, ServerStanding::Promoted | ServerStanding::Inherited));
+        self.exclude(|known| matches!(known.claim, PrimaryClaim::Promoted | PrimaryClaim::Inherited));
         Ok(())
     }
 
     fn remove(&mut self, server: &str, is_unchecked: bool) {
         let was_excluded =
-            self.servers.remove(server).is_some_and(|known| known.standing == ServerStanding::Excluded);
+            self.servers.remove(server).is_some_and(|known| known.claim == PrimaryClaim::Excluded);
         self.primary.take_if(|primary| primary.server == server);
         let address = address_of(server);
         if is_unchecked {
@@ -237,15 +237,15 @@ impl PrimaryRecord {
         }
     }
 
-    /// Returns the standing of a server that the record lacks. It may have moved from another service
+    /// Returns the claim of a server that the record lacks. It may have moved from another service
     /// cluster.
-    fn first_standing(&self, server: &str) -> ServerStanding {
-        let present = self.with_standing(ServerStanding::Excluded).map(|(other, _)| address_of(other));
+    fn first_claim(&self, server: &str) -> PrimaryClaim {
+        let present = self.with_claim(PrimaryClaim::Excluded).map(|(other, _)| address_of(other));
         let mut excluded = present.chain(self.departed.iter().map(String::as_str));
         if excluded.any(|address| address == address_of(server)) {
-            ServerStanding::Excluded
+            PrimaryClaim::Excluded
         } else {
-            ServerStanding::Unknown
+            PrimaryClaim::Unknown
         }
     }
 
@@ -257,46 +257,41 @@ impl PrimaryRecord {
         self.servers.get(&self.primary.as_ref()?.server)
     }
 
-    fn with_standing(&self, standing: ServerStanding) -> impl Iterator<Item = (&String, &ServerRecord)> {
-        self.servers.iter().filter(move |(_, known)| known.standing == standing)
+    fn with_claim(&self, claim: PrimaryClaim) -> impl Iterator<Item = (&String, &ServerRecord)> {
+        self.servers.iter().filter(move |(_, known)| known.claim == claim)
     }
 
     fn has_working_primary(&self) -> bool {
-        let inherited = self.with_standing(ServerStanding::Inherited).map(|(_, known)| known);
+        let inherited = self.with_claim(PrimaryClaim::Inherited).map(|(_, known)| known);
         self.recorded().into_iter().chain(inherited).any(|known| known.observation.keeps_the_record())
     }
 
-    fn next_standing(
-        &self,
-        server: &str,
-        observation: ServerObservation,
-        has_waited: bool,
-    ) -> ServerStanding {
-        use ServerStanding::{Demoted, Excluded, Promoted, Recorded, Replica};
+    fn next_claim(&self, server: &str, observation: ServerObservation, has_waited: bool) -> PrimaryClaim {
+        use PrimaryClaim::{Demoted, Excluded, Promoted, Recorded, Replica};
         let known = self.servers.get(server);
-        let standing = known.map_or_else(|| self.first_standing(server), |known| known.standing);
+        let claim = known.map_or_else(|| self.first_claim(server), |known| known.claim);
         let is_recorded = self.is_recorded(server);
-        match (standing, observation.role.filter(|_| !observation.is_stale)) {
+        match (claim, observation.role.filter(|_| !observation.is_stale)) {
             (Replica, Some(Role::Replica)) if is_recorded && has_waited => Demoted,
             (Demoted, Some(Role::Replica)) => Demoted,
             (_, Some(Role::Replica)) => Replica,
             (_, Some(Role::Primary)) if is_recorded => Recorded,
             (Replica, Some(Role::Primary)) => Promoted,
             (Promoted, _) if has_waited && self.has_working_primary() => Excluded,
-            _ => standing,
+            _ => claim,
         }
     }
 
-    /// Makes the changes that follow from the standings and the latest observations.
+    /// Makes the changes that follow from the claims and the latest observations.
     fn settle(&mut self, at: Millis) {
-        let is_inherited = |known: &ServerRecord| known.standing == ServerStanding::Inherited;
+        let is_inherited = |known: &ServerRecord| known.claim == PrimaryClaim::Inherited;
         let works = |known: &ServerRecord| known.observation.is_writable() && known.observation.is_passing;
         if self.servers.values().any(|known| is_inherited(known) && works(known)) {
             self.exclude(|known| {
                 is_inherited(known) && !(known.observation.is_passing && known.observation.is_enabled)
             });
         }
-        // Each round uses up the standing of a server, so this ends.
+        // Each round uses up the claim of a server, so this ends.
         while let Some(successor) = self.successor().cloned() {
             self.hand_over(&successor, at);
         }
@@ -304,7 +299,7 @@ impl PrimaryRecord {
 
     /// Returns the server that takes the record now.
     fn successor(&self) -> Option<&String> {
-        let mut inherited = self.with_standing(ServerStanding::Inherited);
+        let mut inherited = self.with_claim(PrimaryClaim::Inherited);
         if let Some((server, known)) = inherited.next() {
             let may_be_a_replica = known.observation == ServerObservation::PASSING;
             return (inherited.next().is_none() && !may_be_a_replica).then_some(server);
@@ -312,19 +307,18 @@ impl PrimaryRecord {
         if self.has_working_primary() {
             return None;
         }
-        let first = |standing| {
-            let confirmed =
-                self.rivals().filter(|(_, one)| one.standing == standing && !one.observation.is_stale);
-            confirmed.min_by_key(|(_, one)| (!one.observation.is_passing, one.standing_revision))
+        let first = |claim| {
+            let confirmed = self.rivals().filter(|(_, one)| one.claim == claim && !one.observation.is_stale);
+            confirmed.min_by_key(|(_, one)| (!one.observation.is_passing, one.claim_revision))
         };
         let only_writable = || {
             let mut rivals = self.rivals();
             rivals.next().filter(|(_, only)| !only.observation.is_stale && rivals.next().is_none())
         };
-        let found = first(ServerStanding::Promoted).or_else(|| match self.recorded() {
-            None => first(ServerStanding::Unknown),
+        let found = first(PrimaryClaim::Promoted).or_else(|| match self.recorded() {
+            None => first(PrimaryClaim::Unknown),
             // Patroni may elect a former primary that no probe has seen as a replica.
-            Some(recorded) if recorded.standing == ServerStanding::Demoted => only_writable(),
+            Some(recorded) if recorded.claim == PrimaryClaim::Demoted => only_writable(),
             Some(_) => None,
         });
         found.map(|(server, _)| server)
@@ -334,36 +328,35 @@ impl PrimaryRecord {
         let former = self.primary.replace(RecordedServer { server: successor.to_owned(), since: at });
         if let Some(RecordedServer { server, .. }) = former {
             let was_writable =
-                self.servers.get(&server).is_some_and(|one| one.standing == ServerStanding::Recorded);
-            let standing = if was_writable { ServerStanding::Excluded } else { ServerStanding::Replica };
-            self.set_standing(&server, standing);
+                self.servers.get(&server).is_some_and(|one| one.claim == PrimaryClaim::Recorded);
+            let claim = if was_writable { PrimaryClaim::Excluded } else { PrimaryClaim::Replica };
+            self.set_claim(&server, claim);
         }
-        self.set_standing(successor, ServerStanding::Recorded);
+        self.set_claim(successor, PrimaryClaim::Recorded);
     }
 
     fn exclude(&mut self, is_excluded: impl Fn(&ServerRecord) -> bool) {
         let excluded = self.servers.iter().filter(|(_, known)| is_excluded(known));
         for server in excluded.map(|(server, _)| server.clone()).collect::<Vec<_>>() {
-            self.set_standing(&server, ServerStanding::Excluded);
+            self.set_claim(&server, PrimaryClaim::Excluded);
         }
     }
 
-    fn set_standing(&mut self, server: &str, standing: ServerStanding) {
+    fn set_claim(&mut self, server: &str, claim: PrimaryClaim) {
         if let Some(observation) = self.servers.get(server).map(|known| known.observation) {
-            self.put(server, standing, observation);
+            self.put(server, claim, observation);
         }
     }
 
     /// Stores a server with a new revision, unless nothing changes.
-    fn put(&mut self, server: &str, standing: ServerStanding, observation: ServerObservation) {
-        let unchanged = self.servers.get(server).filter(|known| known.standing == standing);
+    fn put(&mut self, server: &str, claim: PrimaryClaim, observation: ServerObservation) {
+        let unchanged = self.servers.get(server).filter(|known| known.claim == claim);
         if unchanged.is_some_and(|known| known.observation == observation) {
             return;
         }
         let revision = self.revision.wrapping_add(1);
-        let standing_revision = unchanged.map_or(revision, |known| known.standing_revision);
+        let claim_revision = unchanged.map_or(revision, |known| known.claim_revision);
         self.revision = revision;
-        self.servers
-            .insert(server.to_owned(), ServerRecord { standing, observation, revision, standing_revision });
+        self.servers.insert(server.to_owned(), ServerRecord { claim, observation, revision, claim_revision });
     }
 }

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 /// The claim of a server to the record, which follows from its past roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ServerStanding {
+pub enum PrimaryClaim {
     /// It has never been seen as a replica. It takes only an empty record.
     Unknown,
-    /// Its last known role is replica. The recorded server can have this standing too.
+    /// Its last known role is replica. The recorded server can have this claim too.
     Replica,
     /// It was a replica, and has become writable. It replaces a recorded server that does not work.
     Promoted,
@@ -62,11 +62,13 @@ impl ServerObservation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerRecord {
     /// Its claim to the record.
-    pub standing: ServerStanding,
+    #[serde(rename = "standing")]
+    pub claim: PrimaryClaim,
     /// The last report about it.
     pub observation: ServerObservation,
     /// The revision of its last change.
     pub(super) revision: u64,
-    /// The revision of the last change of its standing, which orders promotions.
-    pub(super) standing_revision: u64,
+    /// The revision of the last change of its claim, which orders promotions.
+    #[serde(rename = "standing_revision")]
+    pub(super) claim_revision: u64,
 }

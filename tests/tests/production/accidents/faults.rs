@@ -4,7 +4,7 @@ use super::Random;
 use super::applications::{Applications, HEARTBEATING};
 use super::lookup::{DEFECTS, Defect, LOOKUPS, Lookup, restart_slowly};
 use super::operator::{add_with_copied_address, recover_and_thaw, remove_new_machine};
-use super::oracle::Standing;
+use super::oracle::MemberState;
 use super::power_cut::{LastWrite, cut_power};
 use super::site::{CONFIGS, Site, get, others, send};
 use base64::Engine;
@@ -173,23 +173,23 @@ impl Fault {
         }
     }
 
-    /// Returns the standings that the manual states for members during this fault.
-    pub(super) fn outcomes(self) -> Vec<(usize, Standing)> {
+    /// Returns the states that the manual states for members during this fault.
+    pub(super) fn outcomes(self) -> Vec<(usize, MemberState)> {
         match self {
-            Self::Outage(member) | Self::IsolatedRestart(member) => vec![(member, Standing::Isolated)],
+            Self::Outage(member) | Self::IsolatedRestart(member) => vec![(member, MemberState::Isolated)],
             Self::HungDisk(member)
             | Self::MistypedSecret(member)
             | Self::MissedKey(member)
             | Self::RolledBack(member)
             | Self::Removed(member)
-            | Self::EmptyDisk(member) => vec![(member, Standing::Unfit)],
+            | Self::EmptyDisk(member) => vec![(member, MemberState::Unfit)],
             Self::ReturningGroup(survivor) => {
-                let [first, second] = others(survivor).map(|member| (member, Standing::Unfit));
-                vec![(survivor, Standing::Fit), first, second]
+                let [first, second] = others(survivor).map(|member| (member, MemberState::Unfit));
+                vec![(survivor, MemberState::Fit), first, second]
             }
             // The oracle excuses an isolated member, but these must isolate none.
             Self::Lookup(..) | Self::CopiedAddress(_) => {
-                (0..MEMBERS.len()).map(|member| (member, Standing::Fit)).collect()
+                (0..MEMBERS.len()).map(|member| (member, MemberState::Fit)).collect()
             }
             _ => Vec::new(),
         }

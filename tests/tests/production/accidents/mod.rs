@@ -23,7 +23,7 @@ use muster_tests::process::build_dir;
 use muster_tests::production::MEMBERS;
 use muster_tests::wait::{ensure, now_ms, pause};
 use muster_tests::{Stopwatch, eventually};
-use oracle::{BOUND, Oracle, Standing, UNFIT_BOUND};
+use oracle::{BOUND, MemberState, Oracle, UNFIT_BOUND};
 use seeds::{DEFAULT_SEEDS, Seed, parse_seeds};
 use site::Site;
 use std::collections::VecDeque;
@@ -125,13 +125,13 @@ impl Drill<'_> {
         let round = || {
             faults.iter().for_each(|fault| fault.recur(self.site));
             self.oracle.round();
-            report(&format!("a round has passed; the members are {:?}", self.oracle.standings()));
+            report(&format!("a round has passed; the members are {:?}", self.oracle.member_states()));
         };
         let have_outcome = || {
-            let standings = self.oracle.standings();
-            faults.iter().flat_map(|fault| fault.outcomes()).try_for_each(|(member, standing)| {
-                ensure(standings[member] == standing, || {
-                    format!("{} is not {standing:?}: {standings:?}", MEMBERS[member])
+            let member_states = self.oracle.member_states();
+            faults.iter().flat_map(|fault| fault.outcomes()).try_for_each(|(member, member_state)| {
+                ensure(member_states[member] == member_state, || {
+                    format!("{} is not {member_state:?}: {member_states:?}", MEMBERS[member])
                 })
             })
         };
@@ -168,8 +168,8 @@ impl Drill<'_> {
     fn wait_all_fit(&self) {
         self.site.wait_healthy(BOUND);
         eventually(BOUND, || {
-            let standings = self.oracle.standings();
-            ensure(standings == [Standing::Fit; 3], || format!("the members are {standings:?}"))
+            let member_states = self.oracle.member_states();
+            ensure(member_states == [MemberState::Fit; 3], || format!("the members are {member_states:?}"))
         });
     }
 

@@ -38,7 +38,7 @@ const SHOWN_VIOLATIONS: usize = 12;
 
 /// The state of a member as its clients see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum MemberState {
     Fit,
     /// It is ready, and lists both other members as not up, although it needs them for a quorum.
     Isolated,
@@ -49,7 +49,7 @@ pub(super) enum Standing {
 }
 
 struct Observations {
-    standings: [Standing; 3],
+    member_states: [MemberState; 3],
     /// The members that were unfit since this was last taken.
     were_unfit: BTreeSet<usize>,
     violations: Vec<String>,
@@ -69,7 +69,7 @@ pub(super) struct Oracle<'a> {
 impl<'a> Oracle<'a> {
     pub(super) fn new(site: &'a Site, applications: &'a Applications<'a>) -> Self {
         let observations = Observations {
-            standings: [Standing::Absent; 3],
+            member_states: [MemberState::Absent; 3],
             were_unfit: BTreeSet::new(),
             violations: Vec::new(),
             samples: [0; 3],
@@ -87,8 +87,8 @@ impl<'a> Oracle<'a> {
         self.observations.lock().expect("not poisoned")
     }
 
-    pub(super) fn standings(&self) -> [Standing; 3] {
-        self.observations().standings
+    pub(super) fn member_states(&self) -> [MemberState; 3] {
+        self.observations().member_states
     }
 
     /// Returns the members that were unfit since the last call.
@@ -96,26 +96,26 @@ impl<'a> Oracle<'a> {
         std::mem::take(&mut self.observations().were_unfit)
     }
 
-    fn members_that_are(&self, standing: Standing) -> Vec<usize> {
-        let standings = self.standings();
-        (0..MEMBERS.len()).filter(|member| standings[*member] == standing).collect()
+    fn members_that_are(&self, member_state: MemberState) -> Vec<usize> {
+        let member_states = self.member_states();
+        (0..MEMBERS.len()).filter(|member| member_states[*member] == member_state).collect()
     }
 
     fn has_isolated_member(&self) -> bool {
-        self.standings().contains(&Standing::Isolated)
+        self.member_states().contains(&MemberState::Isolated)
     }
 
-    /// Samples a member: its standing, its durable data, the steady servers, and one other list in turn.
+    /// Samples a member: its state, its durable data, the steady servers, and one other list in turn.
     pub(super) fn watch_member(&self, member: usize) {
-        let standing = self.standing_of(member);
+        let member_state = self.member_state_of(member);
         let turn = {
             let mut observations = self.observations();
-            observations.standings[member] = standing;
-            observations.were_unfit.extend((standing == Standing::Unfit).then_some(member));
+            observations.member_states[member] = member_state;
+            observations.were_unfit.extend((member_state == MemberState::Unfit).then_some(member));
             observations.samples[member] += 1;
             observations.samples[member] % self.lasting.len()
         };
-        if standing == Standing::Absent {
+        if member_state == MemberState::Absent {
             return;
         }
         self.watch_durable_data(member);
@@ -148,12 +148,12 @@ impl<'a> Oracle<'a> {
         }
     }
 
-    fn standing_of(&self, member: usize) -> Standing {
+    fn member_state_of(&self, member: usize) -> MemberState {
         let server = &self.site.members[member];
         match send("", server, "GET", "/v1/console/health/readiness").map(|reply| reply.status) {
-            Err(_) => return Standing::Absent,
+            Err(_) => return MemberState::Absent,
             Ok(200) => {}
-            Ok(_) => return Standing::Unfit,
+            Ok(_) => return MemberState::Unfit,
         }
         let list = get(&self.site.administrator, server, "/v1/core/cluster/nodes?withInstances=false")
             .unwrap_or_default();
@@ -161,13 +161,14 @@ impl<'a> Oracle<'a> {
         let is_alone = list["data"].as_array().is_some_and(|nodes| nodes.iter().filter(is_up).count() < 2);
         let groups = &list["data"][0]["extendInfo"]["raftMetaData"]["metaDataMap"];
         let voters = groups["naming_persistent_service_v2"]["raftGroupMember"].as_array().map(Vec::len);
-        if is_alone && voters != Some(1) { Standing::Isolated } else { Standing::Fit }
+        if is_alone && voters != Some(1) { MemberState::Isolated } else { MemberState::Fit }
     }
 
     /// Samples the proxy. It may be down, but must not fail a read or a login that a member could serve.
     pub(super) fn watch_proxy(&self) {
-        let fit_before = self.members_that_are(Standing::Fit);
-        let was_servable = || fit_before.iter().any(|member| self.standing_of(*member) == Standing::Fit);
+        let fit_before = self.members_that_are(MemberState::Fit);
+        let was_servable =
+            || fit_before.iter().any(|member| self.member_state_of(*member) == MemberState::Fit);
         let read = self.site.read_through_proxy(LISTENED[0]);
         for (request, reply, expected) in
             [("read", read, "version="), ("login", self.site.log_in(), "accessToken")]
@@ -183,10 +184,11 @@ impl<'a> Oracle<'a> {
     fn record(&self, verdict: Result<(), String>) {
         if let Err(violation) = verdict {
             let mut observations = self.observations();
-            let standings = observations.standings;
-            observations
-                .violations
-                .push(format!("{}: {violation}, while the members are {standings:?}", super::time_of_day()));
+            let member_states = observations.member_states;
+            observations.violations.push(format!(
+                "{}: {violation}, while the members are {member_states:?}",
+                super::time_of_day()
+            ));
         }
     }
 
@@ -264,12 +266,14 @@ impl Round<'_> {
     #[track_caller]
     fn within(&self, bound: Duration, rule: &str, holds: impl Fn() -> Result<(), String>) {
         eventually(bound.saturating_sub(self.clock.elapsed()), || {
-            holds().map_err(|error| format!("{rule}: {error}; the members are {:?}", self.oracle.standings()))
+            holds().map_err(|error| {
+                format!("{rule}: {error}; the members are {:?}", self.oracle.member_states())
+            })
         });
     }
 
     fn at_fit_members(&self, holds: impl Fn(usize) -> Result<(), String>) -> Result<(), String> {
-        let fit = self.oracle.members_that_are(Standing::Fit);
+        let fit = self.oracle.members_that_are(MemberState::Fit);
         ensure(!fit.is_empty(), || "no member is fit".to_owned())?;
         fit.into_iter()
             .try_for_each(|member| holds(member).map_err(|error| format!("{}: {error}", MEMBERS[member])))
@@ -292,7 +296,7 @@ impl Round<'_> {
 
     /// An instance may be missing at the fit members only while its client uses an isolated member.
     fn is_listed(&self, service: &str, instance: &String) -> Result<(), String> {
-        let isolated = self.oracle.members_that_are(Standing::Isolated);
+        let isolated = self.oracle.members_that_are(MemberState::Isolated);
         self.at_fit_members(|member| self.lists(member, service, instance)).or_else(|error| {
             ensure(isolated.iter().any(|member| self.lists(*member, service, instance).is_ok()), || error)
         })
@@ -312,10 +316,10 @@ impl Round<'_> {
             self.within(BOUND, "rule 1", || {
                 instances.iter().try_for_each(|instance| self.is_listed(service, instance))
             });
-            for member in self.oracle.members_that_are(Standing::Isolated) {
+            for member in self.oracle.members_that_are(MemberState::Isolated) {
                 if let Ok(hosts) = self.oracle.site.list(member, service) {
                     let has_lost = hosts.len() < instances.len()
-                        && self.oracle.standing_of(member) == Standing::Isolated;
+                        && self.oracle.member_state_of(member) == MemberState::Isolated;
                     self.oracle.record(ensure(!has_lost, || {
                         format!("{} is isolated, and has only {hosts:?} of {service}", MEMBERS[member])
                     }));
@@ -339,7 +343,7 @@ impl Round<'_> {
         let (site, applications) = (self.oracle.site, self.oracle.applications);
         for id in LISTENED {
             self.within(BOUND, "a quorum accepts writes", || {
-                let fit = self.oracle.members_that_are(Standing::Fit);
+                let fit = self.oracle.members_that_are(MemberState::Fit);
                 let member = fit
                     .get(usize::from(applications.next_serial()) % fit.len().max(1))
                     .ok_or("no member is fit")?;
@@ -388,7 +392,7 @@ impl Round<'_> {
 
     fn status_reports_the_members(&self) {
         self.within(BOUND, "the status reports a member that is not fit", || {
-            if self.oracle.standings() == [Standing::Fit; 3] {
+            if self.oracle.member_states() == [MemberState::Fit; 3] {
                 return Ok(());
             }
             self.at_fit_members(|member| self.oracle.site.cli(member, &["status"]).map_or(Ok(()), Err))

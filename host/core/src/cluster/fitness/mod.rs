@@ -98,11 +98,11 @@ impl Fitness {
     }
 
     /// Returns what it tells a node that it rejects.
-    pub fn standing(self) -> Standing {
+    pub fn quorum_history(self) -> QuorumHistory {
         match (self.is_fit(), self.is_current()) {
-            (true, _) => Standing::Fit,
-            (false, true) => Standing::Proven,
-            (false, false) => Standing::Unproven,
+            (true, _) => QuorumHistory::Fit,
+            (false, true) => QuorumHistory::Proven,
+            (false, false) => QuorumHistory::Unproven,
         }
     }
 
@@ -125,7 +125,7 @@ impl Fitness {
 /// Two members that differ in either reject each other; this tells which of them must withdraw.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Standing {
+pub enum QuorumHistory {
     /// It has had no quorum since its start.
     Unproven,
     /// It has had a quorum since its start, and serves.
@@ -179,27 +179,27 @@ pub struct Observation {
     pub members: usize,
     /// The listed members that reject its handshake, because of their secret or their Raft group.
     /// For a sole voter, `yielded_to` accounts for those of another group instead.
-    pub rejected_by: Vec<Standing>,
+    pub rejected_by: Vec<QuorumHistory>,
 }
 
 impl Observation {
     /// Returns whether the members that reject this one are the cluster, rather than the outsiders.
     fn is_outsider(&self, was_outsider: bool) -> bool {
-        let count = |least: Standing| self.rejected_by.iter().filter(|peer| **peer >= least).count();
+        let count = |least: QuorumHistory| self.rejected_by.iter().filter(|peer| **peer >= least).count();
         if self.is_sole_voter && self.is_founder {
             // A former standalone node. It withdraws until its restart, since the others may fall silent only
             // because they are being restarted. That is not stored: such a rejection is not authenticated.
-            return was_outsider || count(Standing::Proven) > 0;
+            return was_outsider || count(QuorumHistory::Proven) > 0;
         }
         match self.data {
             _ if self.has_quorum && !self.is_sole_voter => false,
             // The others may elect a leader or lose a member. That must not put it back in service.
-            _ if was_outsider => count(Standing::Proven) > 0,
+            _ if was_outsider => count(QuorumHistory::Proven) > 0,
             // A quorum has accepted it, or an operator has chosen its data, so it yields only to a quorum.
             data if data == DataState::CaughtUp || self.is_sole_voter => {
-                count(Standing::Fit) * 2 > self.members
+                count(QuorumHistory::Fit) * 2 > self.members
             }
-            _ => count(Standing::Proven) > 0,
+            _ => count(QuorumHistory::Proven) > 0,
         }
     }
 }

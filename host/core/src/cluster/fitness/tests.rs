@@ -131,7 +131,7 @@ fn withdrawals(members: &[(Option<u32>, bool)]) -> Vec<bool> {
     let running = || members.iter().filter(|member| member.0.is_some());
     let withdraws = |own: &(Option<u32>, bool)| {
         let others = running().filter(|other| other.0 != own.0);
-        let rejected_by = others.map(|other| fitness(&observation(*other)).standing()).collect();
+        let rejected_by = others.map(|other| fitness(&observation(*other)).quorum_history()).collect();
         fitness(&Observation { rejected_by, ..observation(*own) }).is_withdrawn
     };
     running().map(withdraws).collect()
@@ -154,12 +154,12 @@ fn former_standalone_node_yields_to_any_serving_member_and_a_restored_one_to_a_f
         is_sole_voter: true,
         is_founder,
         rejected_by: match second {
-            0..10 => vec![Standing::Proven],
-            10..20 => vec![Standing::Fit],
-            20..30 => vec![Standing::Fit; 2],
+            0..10 => vec![QuorumHistory::Proven],
+            10..20 => vec![QuorumHistory::Fit],
+            20..30 => vec![QuorumHistory::Fit; 2],
             // The others elect a leader.
-            30..40 => vec![Standing::Proven; 2],
-            _ => vec![Standing::Unproven; 2],
+            30..40 => vec![QuorumHistory::Proven; 2],
+            _ => vec![QuorumHistory::Unproven; 2],
         },
         ..alone(DataState::CaughtUp)
     };
@@ -181,7 +181,7 @@ fn sole_voter_is_withdrawn_for_as_long_as_it_has_yielded() {
 #[test]
 fn old_member_stays_withdrawn_when_the_restored_cluster_loses_its_quorum() {
     let seen = |second| Observation {
-        rejected_by: if second < 10 { vec![Standing::Fit; 2] } else { vec![Standing::Proven] },
+        rejected_by: if second < 10 { vec![QuorumHistory::Fit; 2] } else { vec![QuorumHistory::Proven] },
         ..alone(DataState::CaughtUp)
     };
     assert_eq!(history(seen), "0: refused withdrawn");

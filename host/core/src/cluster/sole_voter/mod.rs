@@ -11,7 +11,7 @@
 //! So the winner only serves. It admits no member while another node may have data, because a larger group
 //! never yields. The operator decides by emptying the other nodes.
 
-use super::fitness::Standing;
+use super::fitness::QuorumHistory;
 use crate::Millis;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -64,7 +64,7 @@ pub enum Contact {
     /// Another sole voter.
     SoleVoter(Contender),
     /// A member of a larger group, or a node whose release does not say. Either counts as having data.
-    Member(Standing),
+    Member(QuorumHistory),
 }
 
 impl Contact {
@@ -208,10 +208,10 @@ impl SoleVoter {
         match other {
             Contact::Unknown | Contact::Groupless => false,
             Contact::SoleVoter(other) => other.rank() > self.contender().rank(),
-            Contact::Member(Standing::Fit) => true,
+            Contact::Member(QuorumHistory::Fit) => true,
             // An operator has chosen the data of a restored node over that of members without a quorum.
-            Contact::Member(Standing::Proven) => is_founder,
-            Contact::Member(Standing::Unproven) => self.yields_to_any_member(is_founder),
+            Contact::Member(QuorumHistory::Proven) => is_founder,
+            Contact::Member(QuorumHistory::Unproven) => self.yields_to_any_member(is_founder),
         }
     }
 

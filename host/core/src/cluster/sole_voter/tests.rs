@@ -44,7 +44,7 @@ fn node_awaits_those_with_data_and_unless_it_was_chosen_those_that_may_have_data
     let others = [
         contact(&node(1, true)),
         Contact::Unknown,
-        Contact::Member(Standing::Unproven),
+        Contact::Member(QuorumHistory::Unproven),
         contact(&node(1, false)),
         Contact::Groupless,
     ];
@@ -75,8 +75,8 @@ fn later_node_yields_even_with_a_slow_clock_or_a_copy_of_the_record() {
 #[test]
 fn restored_node_yields_only_to_members_with_a_quorum() {
     let outcomes = |is_founder, has_data| {
-        [Standing::Unproven, Standing::Proven, Standing::Fit].map(|standing| {
-            let seen = Surroundings { is_founder, ..beside([(1, Contact::Member(standing))]) };
+        [QuorumHistory::Unproven, QuorumHistory::Proven, QuorumHistory::Fit].map(|quorum_history| {
+            let seen = Surroundings { is_founder, ..beside([(1, Contact::Member(quorum_history))]) };
             after(node(0, has_data), &seen).outcome()
         })
     };
@@ -88,13 +88,13 @@ fn restored_node_yields_only_to_members_with_a_quorum() {
 
 #[test]
 fn yielded_node_returns_only_when_the_winner_and_all_others_have_given_way() {
-    let yielded = |index| after(node(index, true), &beside([(3, Contact::Member(Standing::Fit))]));
+    let yielded = |index| after(node(index, true), &beside([(3, Contact::Member(QuorumHistory::Fit))]));
     for (contacts, expected) in [
         (vec![], Yielded),
         (vec![(2, Contact::Groupless)], Yielded),
         (vec![(2, Contact::Groupless), (3, Contact::Unknown)], Yielded),
         (vec![(2, Contact::Unknown), (3, Contact::Groupless)], Yielded),
-        (vec![(3, Contact::Member(Standing::Unproven))], Yielded),
+        (vec![(3, Contact::Member(QuorumHistory::Unproven))], Yielded),
         (vec![(0, contact(&yielded(0))), (3, Contact::Groupless)], Yielded),
         (vec![(2, contact(&yielded(2))), (3, Contact::Groupless)], Serving),
     ] {

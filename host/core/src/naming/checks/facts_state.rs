@@ -23,7 +23,7 @@ pub(super) struct FactState {
     /// Consecutive failures without a role, in a service with a recorded primary.
     pub silent: u32,
     /// The revision of the server in that record when its latest probe started.
-    pub standing_revision: Option<u64>,
+    pub claim_revision: Option<u64>,
     /// The role in the last passing verdict.
     pub accepted_role: Option<String>,
     /// The last proposed change, which may have been committed since.

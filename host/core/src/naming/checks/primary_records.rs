@@ -8,7 +8,7 @@ use crate::instance::Instance;
 use crate::listed::PrimaryRules;
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
-use crate::primary::{PrimaryRecord, RoleReport, ServerObservation, StandingWait, address_of};
+use crate::primary::{ClaimWait, PrimaryRecord, RoleReport, ServerObservation, address_of};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const ABSENCE_GRACE: Millis = Millis::from_secs(1);
 pub(super) struct LocalRecord {
     pub record: Arc<PrimaryRecord>,
     /// When this member learnt of each wait. After a restart, they begin again.
-    waits: BTreeMap<String, (StandingWait, Millis)>,
+    waits: BTreeMap<String, (ClaimWait, Millis)>,
     absent_since: BTreeMap<String, Millis>,
     /// The admitted servers that get no writers here, because this member could not report what it saw.
     pub doubts: BTreeSet<String>,

@@ -73,7 +73,7 @@ impl HealthChecks {
         if check.checker.is_none() || self.has_changed(id, subject, check) {
             return self.probes.release(id);
         }
-        if self.has_new_standing(id, subject) {
+        if self.has_new_claim(id, subject) {
             self.probes.release(id);
             return self.probe_now(now, id);
         }

@@ -4,7 +4,7 @@
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
-use crate::primary::{PrimaryRecord, RoleReport, ServerObservation, ServerStanding};
+use crate::primary::{PrimaryClaim, PrimaryRecord, RoleReport, ServerObservation};
 use crate::roles::{self, Role};
 use crate::time::Millis;
 
@@ -16,28 +16,28 @@ fn after(record: &PrimaryRecord, report: &RoleReport) -> PrimaryRecord {
 }
 
 impl HealthChecks {
-    fn standing_revision(&self, subject: Subject<'_>) -> Option<u64> {
+    fn claim_revision(&self, subject: Subject<'_>) -> Option<u64> {
         Some(self.primary_record(subject.service.key)?.revision_of(&subject.instance.metadata_id()))
     }
 
     /// Notes the revision on which a probe starts.
-    pub(super) fn note_standing(&mut self, id: TargetId, subject: Subject<'_>) {
-        let revision = self.standing_revision(subject);
+    pub(super) fn note_claim(&mut self, id: TargetId, subject: Subject<'_>) {
+        let revision = self.claim_revision(subject);
         if let Some(probe) =
             self.probes.get_mut(id).filter(|probe| revision.is_some() || probe.facts.is_some())
         {
-            probe.facts.get_or_insert_default().standing_revision = revision;
+            probe.facts.get_or_insert_default().claim_revision = revision;
         }
     }
 
     /// Returns the revision on which the latest probe of a target started.
     fn probed_revision(&self, id: TargetId) -> Option<u64> {
-        self.probes.get(id)?.facts.as_ref()?.standing_revision
+        self.probes.get(id)?.facts.as_ref()?.claim_revision
     }
 
     /// Returns whether the record has learnt more of a server since its probe started.
-    pub(super) fn has_new_standing(&self, id: TargetId, subject: Subject<'_>) -> bool {
-        self.probed_revision(id) != self.standing_revision(subject)
+    pub(super) fn has_new_claim(&self, id: TargetId, subject: Subject<'_>) -> bool {
+        self.probed_revision(id) != self.claim_revision(subject)
     }
 
     /// Lets no server become a primary before its service has a record. The record is proposed as soon as the
@@ -144,10 +144,10 @@ impl HealthChecks {
         let Some(local) = self.primaries.by_service.get_mut(subject.service.key) else { return };
         let server = subject.instance.metadata_id();
         let before = local.doubts.len();
-        let standing = record.servers().get(&server).map(|known| known.standing);
+        let claim = record.servers().get(&server).map(|known| known.claim);
         if record.admits(&server) {
             local.doubts.extend((!observation.can_take_writes()).then_some(server));
-        } else if standing == Some(ServerStanding::Replica) && observation.is_writable() {
+        } else if claim == Some(PrimaryClaim::Replica) && observation.is_writable() {
             local.doubts.extend(record.servers().keys().filter(|other| record.admits(other)).cloned());
         }
         if local.doubts.len() != before {

@@ -77,7 +77,7 @@ impl HealthChecks {
                 probe.begin(now, &subject.instance.check, check.fingerprint(subject), &check.profile);
                 probe.is_following = true;
             }
-            self.note_standing(id, subject);
+            self.note_claim(id, subject);
             self.set_timer(now, id, jitter);
             job.followers.push(id);
             if check.fact_names.iter().any(|name| !job.facts.contains(name)) {

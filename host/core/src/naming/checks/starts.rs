@@ -134,7 +134,7 @@ impl HealthChecks {
         if let Some(probe) = self.probes.get_mut(id) {
             probe.begin(now, &subject.instance.check, check.fingerprint(subject), &check.profile);
         }
-        self.note_standing(id, subject);
+        self.note_claim(id, subject);
         self.probes.occupy(id, is_healthy, &check.profile);
         let jitter = self.draw_jitter(id, &check.profile);
         self.set_timer(now, id, jitter);

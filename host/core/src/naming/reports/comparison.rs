@@ -1,7 +1,7 @@
 //! Finds the instances that a binding would check, so that they can be probed before it is stored.
 
 use crate::check_binding::BindingScope;
-use crate::cluster::message::SeedStanding;
+use crate::cluster::message::ProviderLocation;
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -73,7 +73,8 @@ impl Naming {
             coverage.check = Some(check);
         }
         let seeds = self.registry.last_known.seeds.listed(key);
-        let copies = seeds.filter(|seed| seed.standing == SeedStanding::Remote).map(|seed| &seed.instance);
+        let copies =
+            seeds.filter(|seed| seed.location == ProviderLocation::Remote).map(|seed| &seed.instance);
         coverage.copied = copies.filter(|one| is_in_scope(one) && !seen.contains(&one.sort_key())).count();
         coverage
     }

@@ -3,7 +3,7 @@
 use crate::facts;
 use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
-use crate::primary::{PrimaryRecord, ServerStanding};
+use crate::primary::{PrimaryClaim, PrimaryRecord};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of servers in [`PrimaryStatus::rivals`].
@@ -94,11 +94,11 @@ impl ServiceSnapshot {
         let recorded = record.and_then(|record| record.primary());
         let rival = |instance: &Listed| {
             let id = instance.metadata_id();
-            let standing = record.and_then(|record| record.servers().get(&id)).map(|known| known.standing);
+            let claim = record.and_then(|record| record.servers().get(&id)).map(|known| known.claim);
             RivalServer {
                 server: ServerAddress::from_id(&id),
                 is_listed: instance.is_primary(),
-                is_promoted: standing == Some(ServerStanding::Promoted),
+                is_promoted: claim == Some(PrimaryClaim::Promoted),
             }
         };
         self.declares_single_primary().then(|| PrimaryStatus {

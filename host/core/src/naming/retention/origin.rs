@@ -2,7 +2,7 @@
 
 use super::source::SILENT_AFTER;
 use crate::cluster::PublicationKey;
-use crate::cluster::message::SeedStanding;
+use crate::cluster::message::ProviderLocation;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::naming::Naming;
@@ -104,7 +104,7 @@ impl Naming {
     }
 
     fn origin_of_seed(&self, now: Millis, service: &ServiceKey, seed: &Seed) -> InstanceOrigin {
-        if seed.standing == SeedStanding::Departed {
+        if seed.location == ProviderLocation::Departed {
             return InstanceOrigin::retained(now, seed.expires);
         }
         let is_kept = seed.is_at_source() && self.registry.last_known.seeds.is_linked(service);

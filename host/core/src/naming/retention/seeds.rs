@@ -9,7 +9,7 @@
 //! leftover, and a provider whose connection ends becomes a seed until the source has had time to list it.
 
 use super::source::SILENT_AFTER;
-use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
+use crate::cluster::message::{MAX_INSTANCES, ProviderLocation, SeedPage, SeedRecord, SeededRecords};
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -91,8 +91,8 @@ pub(in crate::naming) struct Seed {
     /// Whether that is known to be [`SILENT_AFTER`] ago.
     is_stale: bool,
     pub expires: Millis,
-    pub standing: SeedStanding,
-    /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to
+    pub location: ProviderLocation,
+    /// When it last became [`ProviderLocation::Moved`] or, in a one-way link, was last known to
     /// be registered here.
     moved: Millis,
     /// Since when the source no longer lists it.
@@ -103,14 +103,14 @@ pub(in crate::naming) struct Seed {
 }
 
 impl Seed {
-    fn new(instance: Arc<Instance>, expires: Millis, standing: SeedStanding, now: Millis) -> Self {
+    fn new(instance: Arc<Instance>, expires: Millis, location: ProviderLocation, now: Millis) -> Self {
         Self {
             instance,
             source: None,
             listed_at: now,
             is_stale: false,
             expires,
-            standing,
+            location,
             moved: now,
             omitted: None,
             recent_until: None,
@@ -120,7 +120,7 @@ impl Seed {
     /// Returns whether its provider was registered with the source, and only there, when that
     /// was last listed.
     pub(in crate::naming) fn is_at_source(&self) -> bool {
-        self.standing == SeedStanding::Remote && self.omitted.is_none()
+        self.location == ProviderLocation::Remote && self.omitted.is_none()
     }
 
     /// Returns whether its provider is at the source, which keeps listing it.
@@ -134,7 +134,7 @@ impl Seed {
     }
 
     const fn is_listed(&self) -> bool {
-        !matches!(self.standing, SeedStanding::Moved | SeedStanding::Expired)
+        !matches!(self.location, ProviderLocation::Moved | ProviderLocation::Expired)
     }
 
     /// Returns `recent_until` for the case that the source now lists `instance`.
@@ -146,7 +146,7 @@ impl Seed {
     /// Returns the seed for another member's record.
     /// One that a refresh has already brought only gains the last change.
     fn restored(known: Option<Self>, record: SeedRecord, now: Millis) -> Self {
-        let SeedRecord { instance, remaining, standing, is_omitted, recent_for, source, age } = record;
+        let SeedRecord { instance, remaining, location, is_omitted, recent_for, source, age } = record;
         let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
         let recent_until = recent_for.map(|time| omitted.unwrap_or(now) + time);
         let sent = Self {
@@ -154,7 +154,7 @@ impl Seed {
             recent_until,
             source,
             listed_at: now - age,
-            ..Self::new(instance, now + remaining, standing, now)
+            ..Self::new(instance, now + remaining, location, now)
         };
         let Some(known) = known else { return sent };
         Self { recent_until: known.recent_until.max(sent.recent_until_for(&known.instance, now)), ..known }
@@ -168,7 +168,7 @@ impl Seed {
         lifetime: SeedLifetime,
         now: Millis,
     ) -> Self {
-        let moved = known.filter(|known| known.standing == SeedStanding::Moved);
+        let moved = known.filter(|known| known.location == ProviderLocation::Moved);
         let leftover = moved.filter(|known| {
             if lifetime.two_way {
                 known.omitted.is_none() && now.since(known.moved) < LEFTOVER_FOR
@@ -176,18 +176,18 @@ impl Seed {
                 !is_registered && now.since(known.moved) < MOVED_FOR
             }
         });
-        let standing = match (is_registered, lifetime.two_way) {
-            _ if leftover.is_some() => SeedStanding::Moved,
-            (true, true) => SeedStanding::Shared,
-            (true, false) => SeedStanding::Moved,
-            (false, _) => SeedStanding::Remote,
+        let location = match (is_registered, lifetime.two_way) {
+            _ if leftover.is_some() => ProviderLocation::Moved,
+            (true, true) => ProviderLocation::Shared,
+            (true, false) => ProviderLocation::Moved,
+            (false, _) => ProviderLocation::Remote,
         };
         let recent_until = known.and_then(|known| known.recent_until_for(&instance, now));
         // An unchanged instance keeps its allocation, which the published list shares.
         let known = known.map(|known| &known.instance).filter(|known| ***known == instance);
         let instance = known.cloned().unwrap_or_else(|| Arc::new(instance));
         let moved = leftover.map_or(now, |known| known.moved);
-        Self { recent_until, ..Self::new(instance, now + lifetime.ttl, standing, moved) }
+        Self { recent_until, ..Self::new(instance, now + lifetime.ttl, location, moved) }
     }
 }
 
@@ -275,7 +275,9 @@ impl Seeds {
 
     /// Returns the instances whose providers may be on their way to the source.
     pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
+        self.listed(service)
+            .filter(|seed| seed.location == ProviderLocation::Departed)
+            .map(|seed| &seed.instance)
     }
 
     /// Returns what the source has for `registered`, if its provider comes from there and did
@@ -286,10 +288,10 @@ impl Seeds {
         registered: &Instance,
     ) -> Option<&Instance> {
         let seed = self.services.get(service)?.seeds.get(&instance_key(registered))?;
-        let window = match seed.standing {
-            SeedStanding::Remote => SHUTDOWN_WINDOW,
-            SeedStanding::Expired => RESTART_WINDOW,
-            SeedStanding::Moved | SeedStanding::Shared | SeedStanding::Departed => return None,
+        let window = match seed.location {
+            ProviderLocation::Remote => SHUTDOWN_WINDOW,
+            ProviderLocation::Expired => RESTART_WINDOW,
+            ProviderLocation::Moved | ProviderLocation::Shared | ProviderLocation::Departed => return None,
         };
         let has_drained_itself = seed
             .omitted
@@ -312,14 +314,14 @@ impl Seeds {
     ) -> Result<Seeded, SeedError> {
         let previous = self.services.get(service);
         let mut seeds = previous.map(|previous| previous.seeds.clone()).unwrap_or_default();
-        for seed in seeds.values_mut().filter(|seed| seed.standing != SeedStanding::Expired) {
+        for seed in seeds.values_mut().filter(|seed| seed.location != ProviderLocation::Expired) {
             if seed.is_at_source() && refilling_since.is_some_and(|since| seed.listed_at < since) {
                 continue;
             }
             seed.expires = seed.expires.min(now + lifetime.grace);
             seed.omitted.get_or_insert(now);
-            if seed.standing == SeedStanding::Shared {
-                seed.standing = SeedStanding::Moved;
+            if seed.location == ProviderLocation::Shared {
+                seed.location = ProviderLocation::Moved;
                 seed.moved = now;
             }
         }
@@ -334,8 +336,8 @@ impl Seeds {
         if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &seeds) > MAX_BYTES {
             return Err(SeedError::Full);
         }
-        let moved = seeds.values().filter(|seed| seed.standing == SeedStanding::Moved).count();
-        let shown = |seed: &Seed| (seed.instance.clone(), seed.standing, seed.is_current());
+        let moved = seeds.values().filter(|seed| seed.location == ProviderLocation::Moved).count();
+        let shown = |seed: &Seed| (seed.instance.clone(), seed.location, seed.is_current());
         let changed = !listed(&seeds).map(shown).eq(self.listed(service).map(shown));
         let seeded = Seeded { listed: listed(&seeds).count(), moved, changed };
         self.remove(service);
@@ -357,15 +359,15 @@ impl Seeds {
         let at_address = service.seeds.range_mut(from..).take_while(|(key, _)| key.0 == ip && key.1 == port);
         let mut hidden = Vec::new();
         for (_, seed) in at_address {
-            match seed.standing {
-                SeedStanding::Remote | SeedStanding::Departed => {
-                    seed.standing = SeedStanding::Moved;
+            match seed.location {
+                ProviderLocation::Remote | ProviderLocation::Departed => {
+                    seed.location = ProviderLocation::Moved;
                     seed.moved = now;
                     hidden.push(seed.instance.clone());
                 }
-                SeedStanding::Expired => (seed.standing, seed.moved) = (SeedStanding::Moved, now),
-                SeedStanding::Moved if service.link.is_none() => seed.moved = now,
-                SeedStanding::Moved | SeedStanding::Shared => {}
+                ProviderLocation::Expired => (seed.location, seed.moved) = (ProviderLocation::Moved, now),
+                ProviderLocation::Moved if service.link.is_none() => seed.moved = now,
+                ProviderLocation::Moved | ProviderLocation::Shared => {}
             }
         }
         service.listed -= hidden.len();
@@ -388,7 +390,8 @@ impl Seeds {
         let Some(link) = service.link else { return };
         let id = instance_key(&instance);
         let expires = now + link.grace;
-        let seed = Seed { omitted: Some(now), ..Seed::new(instance, expires, SeedStanding::Departed, now) };
+        let seed =
+            Seed { omitted: Some(now), ..Seed::new(instance, expires, ProviderLocation::Departed, now) };
         let hidden = service.seeds.get(&id);
         let added = seed_size(&seed);
         if hidden.is_some_and(Seed::is_listed) || self.bytes + added > MAX_BYTES {
@@ -414,7 +417,7 @@ impl Seeds {
             let record = |seed: &Seed| SeedRecord {
                 instance: seed.instance.clone(),
                 remaining: seed.expires.since(now),
-                standing: seed.standing,
+                location: seed.location,
                 is_omitted: seed.omitted.is_some(),
                 source: seed.source.clone(),
                 age: now.since(seed.listed_at),
@@ -472,8 +475,8 @@ impl Seeds {
                     seed.expires = seed.expires.max(renewed_until);
                     link.expires = link.expires.max(renewed_until);
                 }
-                if seed.expires <= now && seed.standing == SeedStanding::Remote {
-                    seed.standing = SeedStanding::Expired;
+                if seed.expires <= now && seed.location == ProviderLocation::Remote {
+                    seed.location = ProviderLocation::Expired;
                     seed.expires = seed.expires + retention;
                 }
                 seed.expires > now
