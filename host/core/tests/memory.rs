@@ -38,7 +38,7 @@ unsafe impl GlobalAlloc for Counting {
 static ALLOCATOR: Counting = Counting;
 
 /// Registers 100,000 instances, lets all fail a check with the longest reason, and replaces each instance and
-/// service by a new one. Returns the bytes that the history then holds, with a lapse for every service.
+/// service by a new one. Returns the bytes that the history then holds, with an outage for every service.
 fn history_bytes(per_service: u16) -> usize {
     let before = ALLOCATED.get();
     let (mut tracker, mut history) = (ServiceTracker::default(), HealthHistory::default());

@@ -16,7 +16,7 @@ use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
 use muster_core::events::{
-    Event, EventKind, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate, SharedLapses,
+    Event, EventKind, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate, SharedOutages,
     Subject,
 };
 use muster_core::{Instance, Millis, ServiceKey};
@@ -29,10 +29,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Time after which a member that has started takes its saved lapses, although no other has responded.
+/// Time after which a member that has started takes its saved outages, although no other has responded.
 const PEER_WAIT: Millis = Millis::from_secs(5);
 
-type PendingLapses = BoxFuture<'static, Vec<SharedLapses>>;
+type PendingOutages = BoxFuture<'static, Vec<SharedOutages>>;
 
 /// The state that events are derived from.
 pub struct Sources {
@@ -48,8 +48,8 @@ pub struct Sources {
     pub status: Arc<NodeStatus>,
     /// Waits until this node has applied all committed writes. Returns whether a quorum has confirmed that.
     pub read_barrier: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
-    /// Requests the lapses of the other members, until one of them responds.
-    pub peer_lapses: Box<dyn Fn() -> PendingLapses + Send + Sync>,
+    /// Requests the outages of the other members, until one of them responds.
+    pub peer_outages: Box<dyn Fn() -> PendingOutages + Send + Sync>,
     /// The node's clock.
     pub clock: Clock,
 }
@@ -63,8 +63,8 @@ struct Observer {
     quorum_alert: QuorumAlert,
     /// The pending call of [`Sources::read_barrier`].
     barrier: Option<BoxFuture<'static, bool>>,
-    /// The pending call of [`Sources::peer_lapses`].
-    lapses: Option<PendingLapses>,
+    /// The pending call of [`Sources::peer_outages`].
+    outages: Option<PendingOutages>,
     /// When that call began, until [`PEER_WAIT`] has passed.
     asked_at: Option<Millis>,
     /// The members as events have reported them. The bus's history also has what this node saw in isolation.
@@ -108,7 +108,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         contact: ContactTracker::default(),
         quorum_alert: QuorumAlert::default(),
         barrier: None,
-        lapses: None,
+        outages: None,
         asked_at: None,
         reported: HealthHistory::default(),
         date_offset,
@@ -119,7 +119,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     observer.events.open(observer.sources.clock.clone());
     observer.services.set_current(is_current);
     if is_current {
-        observer.ask_for_lapses();
+        observer.ask_for_outages();
         observer.go_live();
     }
     let (sender, stopped) = oneshot::channel();
@@ -186,25 +186,25 @@ impl Observer {
         }
     }
 
-    fn ask_for_lapses(&mut self) {
-        self.lapses = Some((self.sources.peer_lapses)());
+    fn ask_for_outages(&mut self) {
+        self.outages = Some((self.sources.peer_outages)());
         self.asked_at = Some(self.sources.clock.now());
     }
 
-    /// Waits for the next round, or for the lapses of the other members.
+    /// Waits for the next round, or for the outages of the other members.
     async fn pause(&mut self) {
-        let Some(pending) = &mut self.lapses else { return tokio::time::sleep(INTERVAL).await };
+        let Some(pending) = &mut self.outages else { return tokio::time::sleep(INTERVAL).await };
         let response = tokio::time::timeout(INTERVAL, pending).await.ok();
         let now = self.sources.clock.now();
         if response.is_some() {
-            self.lapses = None;
+            self.outages = None;
         } else if self.asked_at.take_if(|at| now.since(*at) >= PEER_WAIT).is_none() {
             return;
         }
-        // An adopted lapse ends at once if its service seems to work, so the instances must be up to date.
+        // An adopted outage ends at once if its service seems to work, so the instances must be up to date.
         self.observe_services(|_| true).await;
         let date = self.date();
-        let adopted = self.events.history_mut().adopt_lapses(date, response.unwrap_or_default());
+        let adopted = self.events.history_mut().adopt_outages(date, response.unwrap_or_default());
         self.review(adopted).await;
     }
 
@@ -215,7 +215,7 @@ impl Observer {
         let mut due = self.services.take_overdue(now, &mut self.events.history_mut());
         if has_caught_up {
             due.extend(self.services.set_current(true));
-            self.ask_for_lapses();
+            self.ask_for_outages();
         }
         self.review(due).await;
     }

@@ -92,7 +92,7 @@ pub trait ServiceInventory: Send + Sync {
     /// Returns the namespaces that have services.
     fn namespaces(&self) -> BTreeSet<String>;
     /// Returns whether a service of the namespace has no working instance, or had none when it was removed.
-    fn has_lapses(&self, namespace: &str) -> bool;
+    fn has_outages(&self, namespace: &str) -> bool;
     /// Counts the services of a namespace as of the writes that this node has applied, without those that
     /// only await their expiry.
     fn count_lasting<'a>(&'a self, namespace: &'a str) -> BoxFuture<'a, Result<usize, ApiError>>;

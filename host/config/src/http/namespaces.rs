@@ -226,7 +226,7 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     }
     let services = &call.app.services;
     let is_undeclared = canonical_namespace(id) != PUBLIC && !exists(call);
-    if is_undeclared && (services.has_lapses(id) || services.namespaces().contains(id)) {
+    if is_undeclared && (services.has_outages(id) || services.namespaces().contains(id)) {
         // The removal of its row is what ends the outages of its services at every member.
         let row = Namespace { name: id.into(), description: None };
         call.app.configs.change_namespace(id.to_owned(), NamespaceOp::Create(row)).await?;

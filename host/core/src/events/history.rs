@@ -4,10 +4,10 @@
 //! transitions have fixed limits, beyond which the oldest are evicted.
 
 use super::event::{Event, Subject};
+use super::instance_outage::{InstanceAddress, InstanceOutage};
 use super::kind::EventKind;
-use super::lapses::{Lapses, Resumption, ServiceStates, SharedLapses};
 use super::losses::Losses;
-use super::outage::{InstanceAddress, Outage};
+use super::outages::{Resumption, ServiceOutages, ServiceStates, SharedOutages};
 use super::reasons::Reason;
 use super::track::{Counts, HealthState, Track};
 use crate::hash::KeyedState;
@@ -51,7 +51,7 @@ pub struct Transition {
 
 impl Transition {
     /// Gives its cause to an outage of its instance, if that began with it.
-    pub(crate) fn explain(&self, outage: &mut Outage) {
+    pub(crate) fn explain(&self, outage: &mut InstanceOutage) {
         if self.at == outage.since && self.state == HealthState::Unhealthy {
             outage.cause = self.cause;
             outage.reason.clone_from(&self.reason);
@@ -118,7 +118,7 @@ pub struct HealthHistory {
     next_sequence: u64,
     members: BTreeMap<Box<str>, MemberHistory>,
     losses: Losses,
-    pub(super) lapses: Lapses,
+    pub(super) service_outages: ServiceOutages,
 }
 
 impl HealthHistory {
@@ -136,7 +136,7 @@ impl HealthHistory {
         self.recorded_since.iter_mut().for_each(shift);
         self.log.values_mut().for_each(|transition| shift(&mut transition.at));
         self.losses.shift(offset);
-        self.lapses.shift(offset);
+        self.service_outages.shift(offset);
         for member in self.members.values_mut() {
             member.track.shift(offset);
             member.transitions.iter_mut().for_each(|(at, _)| shift(at));
@@ -217,29 +217,29 @@ impl HealthHistory {
 
     /// Returns what decides the states of services `now`. `is_current` is that of this member's fitness.
     pub fn states(&self, now: Millis, is_current: bool) -> ServiceStates {
-        self.lapses.states(now, is_current)
+        self.service_outages.states(now, is_current)
     }
 
-    /// Returns the newest lapses, for a member that has missed their start.
-    pub fn share_lapses(&self) -> SharedLapses {
-        self.lapses.share()
+    /// Returns the newest outages, for a member that has missed their start.
+    pub fn share_outages(&self) -> SharedOutages {
+        self.service_outages.share()
     }
 
-    /// Returns all lapses, for [`restore_lapses`](Self::restore_lapses) after a restart.
-    pub fn save_lapses(&self) -> SharedLapses {
-        self.lapses.save()
+    /// Returns all outages, for [`restore_outages`](Self::restore_outages) after a restart.
+    pub fn save_outages(&self) -> SharedOutages {
+        self.service_outages.save()
     }
 
-    /// Takes the lapses of the previous process. They count until the first
-    /// [`adopt_lapses`](Self::adopt_lapses), and after it unless another member has later ones.
-    pub fn restore_lapses(&mut self, saved: SharedLapses) {
-        self.lapses.restore(saved);
+    /// Takes the outages of the previous process. They count until the first
+    /// [`adopt_outages`](Self::adopt_outages), and after it unless another member has later ones.
+    pub fn restore_outages(&mut self, saved: SharedOutages) {
+        self.service_outages.restore(saved);
     }
 
-    /// Takes the lapses of the other members that have responded. Returns the services that need a
+    /// Takes the outages of the other members that have responded. Returns the services that need a
     /// [review](super::ServiceTracker::review) now.
-    pub fn adopt_lapses(&mut self, now: Millis, peers: Vec<SharedLapses>) -> Vec<ServiceKey> {
-        let Resumption { mut adopted, reported } = self.lapses.resume(now, peers);
+    pub fn adopt_outages(&mut self, now: Millis, peers: Vec<SharedOutages>) -> Vec<ServiceKey> {
+        let Resumption { mut adopted, reported } = self.service_outages.resume(now, peers);
         // The review then reports those that work again.
         reported.iter().for_each(|service| self.service_mut(service).has_failed = true);
         adopted.extend(reported);
@@ -251,20 +251,20 @@ impl HealthHistory {
     /// Follows the row of a namespace. The services of a deleted one are not down, also while they stop.
     pub fn follow_namespace(&mut self, now: Millis, namespace: &str, exists: bool) {
         if exists {
-            return self.lapses.create_namespace(namespace);
+            return self.service_outages.create_namespace(namespace);
         }
-        self.lapses.delete_namespace(now, namespace);
+        self.service_outages.delete_namespace(now, namespace);
         self.losses.forget_namespace(namespace);
     }
 
     /// Follows the committed row of a service, whose metadata may retire it.
     pub fn follow_service_row(&mut self, service: &ServiceKey, row: &ServiceMetadata) {
-        self.lapses.follow_row(service, Retirement::of(&row.metadata));
+        self.service_outages.follow_row(service, Retirement::of(&row.metadata));
     }
 
-    /// Returns whether a service of the namespace has a lapse.
-    pub fn has_lapses_in(&self, namespace: &str) -> bool {
-        self.lapses.has_any_in(namespace)
+    /// Returns whether a service of the namespace has an outage.
+    pub fn has_outages_in(&self, namespace: &str) -> bool {
+        self.service_outages.has_any_in(namespace)
     }
 
     pub(super) fn forget_losses(&mut self, service: &ServiceKey) {
@@ -272,7 +272,7 @@ impl HealthHistory {
     }
 
     /// Returns the instances that were lost, and not replaced afterwards.
-    pub fn losses(&self) -> impl Iterator<Item = &Arc<Outage>> {
+    pub fn losses(&self) -> impl Iterator<Item = &Arc<InstanceOutage>> {
         self.losses.iter()
     }
 
@@ -281,11 +281,16 @@ impl HealthHistory {
     }
 
     /// Describes an instance that does not work. If that has yet to be recorded, it begins `now`.
-    pub(crate) fn outage(&self, now: Millis, service: &ServiceKey, instance: &Listed) -> Outage {
+    pub(crate) fn instance_outage(
+        &self,
+        now: Millis,
+        service: &ServiceKey,
+        instance: &Listed,
+    ) -> InstanceOutage {
         let key = self.instance_key(service, instance);
         let track = self.instances.get(key);
         let since = track.since().filter(|_| track.state() == HealthState::Unhealthy);
-        let mut outage = Outage::new(service, instance, since.unwrap_or(now));
+        let mut outage = InstanceOutage::new(service, instance, since.unwrap_or(now));
         outage.is_exact = since.is_none() || track.is_exact();
         outage.is_expected |=
             instance.ephemeral && self.losses.has_replacement(self.service_key(service), key);
@@ -310,9 +315,10 @@ impl HealthHistory {
         if is_replaced && may_undo {
             return;
         }
-        let lost = lost.filter(|_| !self.lapses.is_deleted(service));
+        let lost = lost.filter(|_| !self.service_outages.is_deleted(service));
         let Some(cause) = lost else { return self.losses.vacate(now, service_key) };
-        let mut outage = Outage { is_lost: true, is_replaced, ..self.outage(now, service, old) };
+        let mut outage =
+            InstanceOutage { is_lost: true, is_replaced, ..self.instance_outage(now, service, old) };
         // It counts only where no deployment explains it.
         outage.is_expected &= !is_replaced;
         let is_own = |transition: &&Transition| transition.instance.as_ref() == Some(&outage.address);

@@ -5,7 +5,7 @@
 //! because that may have been a scale-up. Services and instances are identified by the hashes of the health
 //! history.
 
-use super::outage::Outage;
+use super::instance_outage::InstanceOutage;
 use crate::naming::OUTAGE_MEMORY;
 use crate::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
@@ -27,7 +27,7 @@ const EXPIRY_INTERVAL: Millis = Millis::from_secs(10);
 struct Loss {
     at: Millis,
     instance: u64,
-    outage: Arc<Outage>,
+    outage: Arc<InstanceOutage>,
 }
 
 /// The recent arrivals and deregistrations of a service that have no counterpart, oldest first.
@@ -63,7 +63,7 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Outage>> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<InstanceOutage>> {
         self.all.values().map(|loss| &loss.outage)
     }
 
@@ -125,7 +125,7 @@ impl Losses {
         }
     }
 
-    pub(super) fn insert(&mut self, now: Millis, service: u64, instance: u64, outage: Outage) {
+    pub(super) fn insert(&mut self, now: Millis, service: u64, instance: u64, outage: InstanceOutage) {
         // Deployments must leave room for other losses.
         if outage.is_replaced && self.bytes > MAX_LOSS_BYTES / 2 {
             return;

@@ -107,12 +107,12 @@ impl Story {
         self
     }
 
-    fn adopt(&mut self, shared: SharedLapses) -> &mut Self {
+    fn adopt(&mut self, shared: SharedOutages) -> &mut Self {
         self.adopt_all(vec![shared])
     }
 
-    fn adopt_all(&mut self, peers: Vec<SharedLapses>) -> &mut Self {
-        for service in self.history.adopt_lapses(self.now, peers) {
+    fn adopt_all(&mut self, peers: Vec<SharedOutages>) -> &mut Self {
+        for service in self.history.adopt_outages(self.now, peers) {
             let events = self.tracker.review(self.now, &service, &mut self.history);
             self.recoveries += events.iter().filter(|event| event.kind == EventKind::ServiceUp).count();
         }
@@ -121,9 +121,9 @@ impl Story {
 
     /// Returns the member's next process, which starts at `now` and finds `instances`.
     fn restarted(&self, now: Millis, instances: &[Instance]) -> Self {
-        let saved = serde_json::to_string(&self.history.save_lapses()).unwrap();
+        let saved = serde_json::to_string(&self.history.save_outages()).unwrap();
         let mut next = Self { now, instances: instances.to_vec(), ..Self::default() };
-        next.history.restore_lapses(serde_json::from_str(&saved).unwrap());
+        next.history.restore_outages(serde_json::from_str(&saved).unwrap());
         next.tracker.start(now, next.snapshot(), &mut next.history);
         next
     }
@@ -290,13 +290,13 @@ fn orderly_stop_ends_the_incident_about_an_earlier_loss() {
 
 #[test]
 fn restarted_member_agrees_that_a_service_has_failed() {
-    // The deregistration comes before or after the restarted member has taken the lapse of its peer.
+    // The deregistration comes before or after the restarted member has taken the outage of its peer.
     for adopts_first in [true, false] {
         let mut peer = Story::new(&[working(1)]);
         peer.set(&[failing(1)]).wait(20);
         let mut restarted = Story { now: peer.now, ..Story::default() };
         restarted.set(&[failing(1)]);
-        let shared = peer.history.share_lapses();
+        let shared = peer.history.share_outages();
         if adopts_first {
             restarted.adopt(shared).wait(3).set(&[]);
         } else {
@@ -313,7 +313,7 @@ fn failure_wins_where_members_have_judged_the_same_end_differently() {
     late.set(&[failing(1)]).wait(10).set(&[]);
     for order in [[&early, &late], [&late, &early]] {
         let mut restarted = Story { now: late.now, ..Story::default() };
-        order.into_iter().for_each(|peer| _ = restarted.adopt(peer.history.share_lapses()));
+        order.into_iter().for_each(|peer| _ = restarted.adopt(peer.history.share_outages()));
         assert_eq!(restarted.states(), [Down, Down]);
     }
 }
@@ -355,7 +355,7 @@ fn recovery_during_a_restart_is_sent_unless_a_running_member_has_seen_it() {
     let mut started_first = start();
     assert_eq!(started_first.adopt_all(Vec::new()).recoveries, 1);
     for (peer, expected) in [(start(), 1), (started_first, 1), (running, 0)] {
-        assert_eq!(start().adopt(peer.history.share_lapses()).recoveries, expected);
+        assert_eq!(start().adopt(peer.history.share_outages()).recoveries, expected);
     }
 }
 
@@ -366,11 +366,11 @@ fn saved_outage_gives_way_to_a_member_that_has_run_for_longer() {
     longer.set(&[working(1)]).set(&[]).wait(5);
     for peer in [longer.restarted(later, &[]), longer] {
         let mut outdated = failed().restarted(later, &[]);
-        assert_eq!(outdated.adopt(peer.history.share_lapses()).states(), [Down, Idle]);
+        assert_eq!(outdated.adopt(peer.history.share_outages()).states(), [Down, Idle]);
     }
     let mut new_disk = Story::default().restarted(later, &[]);
     let mut own = failed().restarted(later, &[]);
-    let shared = [&own, &new_disk].map(|member| member.history.share_lapses());
+    let shared = [&own, &new_disk].map(|member| member.history.share_outages());
     assert_eq!(new_disk.adopt(shared[0].clone()).states(), [Down, Down]);
     assert_eq!(own.adopt(shared[1].clone()).states(), [Down, Down]);
 }

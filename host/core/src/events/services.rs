@@ -3,20 +3,20 @@
 use super::event::{Event, InstanceEvent, Subject};
 use super::history::{HealthHistory, Transition};
 use super::kind::EventKind;
-use super::lapses::Sighting;
 use super::losses::MIN_REPLACED_AGE;
+use super::outages::Sighting;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::{Cause, Instance};
 use crate::listed::{Health, Listed};
-use crate::naming::{HealthCounts, InstanceList, LapseOutcome, LapseReport, ServiceSnapshot, ServiceState};
+use crate::naming::{HealthCounts, InstanceList, OutageOutcome, OutageReport, ServiceSnapshot, ServiceState};
 use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The interval at which lapses are checked for the end of their grace.
+/// The interval at which outages are checked for the end of their grace.
 const REVIEW_INTERVAL: Millis = Millis::from_secs(1);
 
 /// The changes to a service since it was last observed.
@@ -43,7 +43,7 @@ struct Tally {
 pub struct ServiceTracker {
     services: ServiceMap<(Arc<ServiceSnapshot>, Tally)>,
     primaries: PrimaryTracker,
-    /// Whether this member's data is not current, so that it opens no lapse and reports no service.
+    /// Whether this member's data is not current, so that it opens no outage and reports no service.
     is_behind: bool,
     reviewed_at: Millis,
 }
@@ -83,22 +83,22 @@ impl ServiceTracker {
         lacking.map(|(service, _)| service.clone()).collect()
     }
 
-    /// Forgets old lapses, and returns the services that need a [review](Self::review) because their grace
+    /// Forgets old outages, and returns the services that need a [review](Self::review) because their grace
     /// has ended.
     pub fn take_overdue(&mut self, now: Millis, history: &mut HealthHistory) -> Vec<ServiceKey> {
         if !self.is_behind {
-            history.lapses.current_at = now;
+            history.service_outages.current_at = now;
         }
         // The date may have been set back.
         if (self.reviewed_at..self.reviewed_at + REVIEW_INTERVAL).contains(&now) {
             return Vec::new();
         }
-        history.lapses.expire(now);
-        history.lapses.overdue(std::mem::replace(&mut self.reviewed_at, now), now)
+        history.service_outages.expire(now);
+        history.service_outages.overdue(std::mem::replace(&mut self.reviewed_at, now), now)
     }
 
     /// Decides the state of a service that has not changed, and returns the events.
-    /// If this opens a lapse, its start is not known, so the service gets the grace of a new one.
+    /// If this opens an outage, its start is not known, so the service gets the grace of a new one.
     pub fn review(&mut self, now: Millis, service: &ServiceKey, history: &mut HealthHistory) -> Vec<Event> {
         let (snapshot, tally) =
             self.services.get(service).map(|(snapshot, tally)| (snapshot, *tally)).unzip();
@@ -336,30 +336,31 @@ impl<'a> Pass<'a> {
         self.push(kind, InstanceEvent { cause: Some(cause), reason, ..self.subject(instance) });
     }
 
-    /// Follows the state of the service in its lapse, its track and its events.
+    /// Follows the state of the service in its outage, its track and its events.
     fn update_service(&mut self, seen: Sighting, snapshot: Option<&ServiceSnapshot>) {
         let now = self.now;
-        let outcome = self.history.lapses.follow(now, self.service, seen);
-        if matches!(outcome, Some(LapseOutcome::Retired | LapseOutcome::Stopped)) {
+        let outcome = self.history.service_outages.follow(now, self.service, seen);
+        if matches!(outcome, Some(OutageOutcome::Retired | OutageOutcome::Stopped)) {
             self.history.forget_losses(self.service);
         }
-        let lapses = &mut self.history.lapses;
+        let outages = &mut self.history.service_outages;
         let state = |is_subscribed, is_current| {
-            lapses.state(now, self.service, seen.counts, is_subscribed, is_current)
+            outages.state(now, self.service, seen.counts, is_subscribed, is_current)
         };
         // Every last instance is an event, but an orderly stop leaves no mark in the history.
         let is_down = state(true, seen.is_current) == ServiceState::Down;
         let unsubscribed = state(false, true);
-        let lapse = lapses.get_mut(self.service);
-        let was_stopped = lapse.as_deref().is_some_and(|lapse| lapse.outcome == Some(LapseOutcome::Stopped));
+        let outage = outages.get_mut(self.service);
+        let was_stopped =
+            outage.as_deref().is_some_and(|outage| outage.outcome == Some(OutageOutcome::Stopped));
         let report = match is_down {
-            false => LapseReport::Nothing,
-            true if was_stopped && unsubscribed != ServiceState::Down => LapseReport::Stop,
-            true => LapseReport::Failure,
+            false => OutageReport::Nothing,
+            true if was_stopped && unsubscribed != ServiceState::Down => OutageReport::Stop,
+            true => OutageReport::Failure,
         };
-        let reported = lapse.map(|lapse| {
-            let earlier = lapse.report;
-            lapse.report = earlier.max(report);
+        let reported = outage.map(|outage| {
+            let earlier = outage.report;
+            outage.report = earlier.max(report);
             earlier
         });
         self.record_state(HealthState::of_service(unsubscribed));
@@ -367,11 +368,11 @@ impl<'a> Pass<'a> {
         let track = self.history.service_mut(self.service);
         let has_gone_down = reported.map_or(is_down && !track.has_failed, |reported| report > reported);
         let has_recovered = track.has_failed && seen.counts.working > 0;
-        let was_reported = reported > Some(LapseReport::Nothing);
+        let was_reported = reported > Some(OutageReport::Nothing);
         track.has_failed = (track.has_failed || is_down || was_reported) && !has_recovered;
         let [failure, recovery] = std::mem::take(&mut self.last);
         if has_gone_down {
-            let is_stop = report == LapseReport::Stop;
+            let is_stop = report == OutageReport::Stop;
             let unready = (seen.counts.starting > 0 && !is_stop).then(|| unready_reason(snapshot));
             let cause = if self.has_new_pass || unready.is_some() { Cause::Check } else { Cause::Request };
             let (cause, reason) = failure.unwrap_or((cause, unready));

@@ -4,7 +4,7 @@
 
 use super::incident::{CommonTraits, MAX_LISTED};
 use super::situation::ServiceSituation;
-use crate::events::Outage;
+use crate::events::InstanceOutage;
 use crate::hash::{HashMap, HashSet};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Metadata;
@@ -33,11 +33,11 @@ fn traits<'a>(cluster: &'a str, metadata: &'a Metadata) -> impl Iterator<Item = 
     registered.map(|(key, value)| Trait::Metadata(key, value)).chain([Trait::Cluster(cluster)])
 }
 
-fn traits_of(outage: &Outage) -> impl Iterator<Item = Trait<'_>> {
+fn traits_of(outage: &InstanceOutage) -> impl Iterator<Item = Trait<'_>> {
     traits(&outage.address.cluster, &outage.metadata)
 }
 
-pub(super) fn processes(outages: &[&Outage]) -> usize {
+pub(super) fn processes(outages: &[&InstanceOutage]) -> usize {
     outages.iter().map(|one| (&one.address.ip, one.address.port)).collect::<HashSet<_>>().len()
 }
 
@@ -98,14 +98,14 @@ impl<'a> Baseline<'a> {
     }
 
     /// Removes and returns the largest part of `outages` that has something in common; it may be empty.
-    pub(super) fn take_largest_part(&self, outages: &mut Vec<&'a Outage>) -> Vec<&'a Outage> {
+    pub(super) fn take_largest_part(&self, outages: &mut Vec<&'a InstanceOutage>) -> Vec<&'a InstanceOutage> {
         let hosts = self.dead_hosts(outages);
-        let is_on_hosts = |outage: &Outage| hosts.contains(outage.address.ip.as_str());
+        let is_on_hosts = |outage: &InstanceOutage| hosts.contains(outage.address.ip.as_str());
         let on_hosts = outages.iter().filter(|outage| is_on_hosts(outage)).count();
         // Hosts say more than their zone, which may also have a few unrelated failures.
         let best = self.notable_traits(outages).into_iter().next();
         let wider = best.filter(|(_, count)| !is_most(on_hosts, *count));
-        let belongs = |outage: &mut &'a Outage| match wider {
+        let belongs = |outage: &mut &'a InstanceOutage| match wider {
             Some((wanted, _)) => traits_of(outage).any(|one| one == wanted),
             None => is_on_hosts(outage),
         };
@@ -113,7 +113,7 @@ impl<'a> Baseline<'a> {
     }
 
     /// Returns the traits of all `outages` that stand out.
-    pub(super) fn common_traits(&self, outages: &[&'a Outage]) -> CommonTraits {
+    pub(super) fn common_traits(&self, outages: &[&'a InstanceOutage]) -> CommonTraits {
         let mut common = CommonTraits::default();
         let hosts = self.dead_hosts(outages);
         if outages.iter().all(|outage| hosts.contains(outage.address.ip.as_str())) {
@@ -132,8 +132,8 @@ impl<'a> Baseline<'a> {
         common
     }
 
-    fn dead_hosts(&self, outages: &[&'a Outage]) -> BTreeSet<&'a str> {
-        let mut hosts = BTreeMap::<&str, Vec<&Outage>>::new();
+    fn dead_hosts(&self, outages: &[&'a InstanceOutage]) -> BTreeSet<&'a str> {
+        let mut hosts = BTreeMap::<&str, Vec<&InstanceOutage>>::new();
         for outage in outages {
             hosts.entry(&outage.address.ip).or_default().push(outage);
         }
@@ -161,8 +161,8 @@ impl<'a> Baseline<'a> {
 
     /// Returns the traits that stand out, with their numbers of outages, most first. They are compared within
     /// the affected services: otherwise, any trait of those services would stand out.
-    fn notable_traits(&self, outages: &[&'a Outage]) -> Vec<(Trait<'a>, usize)> {
-        let mut candidates = HashMap::<Trait<'a>, (Vec<&Outage>, usize)>::default();
+    fn notable_traits(&self, outages: &[&'a InstanceOutage]) -> Vec<(Trait<'a>, usize)> {
+        let mut candidates = HashMap::<Trait<'a>, (Vec<&InstanceOutage>, usize)>::default();
         for outage in outages {
             traits_of(outage).for_each(|one| candidates.entry(one).or_default().0.push(outage));
         }
@@ -181,7 +181,7 @@ impl<'a> Baseline<'a> {
                 candidates.entry(*one).and_modify(|(_, working)| *working += count);
             }
         }
-        let stands_out = |down: &[&Outage], working: usize| {
+        let stands_out = |down: &[&InstanceOutage], working: usize| {
             let comparable: Vec<_> =
                 down.iter().copied().filter(|outage| self.working(&outage.service) > 0).collect();
             if working * 2 > peers || comparable.len() * 2 < down.len() {

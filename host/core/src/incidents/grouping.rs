@@ -7,7 +7,7 @@ use super::replaced::crashes;
 use super::situation::{ServiceSituation, Situation};
 use crate::check_state::STARTUP_PERIOD;
 use crate::cluster::owner::hash;
-use crate::events::Outage;
+use crate::events::InstanceOutage;
 use crate::ids::{ServiceKey, ServiceKeySet, ServiceMap};
 use crate::instance::Cause;
 use crate::naming::ServiceState;
@@ -62,13 +62,15 @@ pub fn group(situation: &Situation, is_visible: impl Fn(&ServiceKey) -> bool) ->
 }
 
 /// Joins successive parts that concern only the same service.
-fn join_within_services<'a>(parts: impl Iterator<Item = Vec<&'a Outage>>) -> Vec<Vec<&'a Outage>> {
-    let mut joined: Vec<Vec<&Outage>> = Vec::new();
+fn join_within_services<'a>(
+    parts: impl Iterator<Item = Vec<&'a InstanceOutage>>,
+) -> Vec<Vec<&'a InstanceOutage>> {
+    let mut joined: Vec<Vec<&InstanceOutage>> = Vec::new();
     let mut latest = BTreeMap::<&ServiceKey, usize>::new();
     for part in parts {
         let Some(&first) = part.first() else { continue };
         if part.iter().all(|outage| outage.service == first.service) {
-            let precedes = |last: &&Outage| {
+            let precedes = |last: &&InstanceOutage| {
                 let gap = first.since.since(last.since);
                 MAX_GAP < gap && gap <= MAX_SERVICE_GAP
             };
@@ -103,12 +105,12 @@ impl<'a> Grouper<'a> {
         Self { situation, baseline, depleted }
     }
 
-    fn has_lasted(&self, outage: &Outage) -> bool {
+    fn has_lasted(&self, outage: &InstanceOutage) -> bool {
         self.situation.now.since(outage.since) >= SETTLING_TIME
     }
 
     /// Leaves out flapping instances, each of whose failures would be a new incident, while another works.
-    fn steady_outages(&self, service: &'a ServiceSituation) -> impl Iterator<Item = &'a Outage> {
+    fn steady_outages(&self, service: &'a ServiceSituation) -> impl Iterator<Item = &'a InstanceOutage> {
         let outages = service.outages.iter();
         let is_down = service.state == ServiceState::Down;
         outages.filter(move |one| {
@@ -117,13 +119,13 @@ impl<'a> Grouper<'a> {
     }
 
     /// Returns whether no deployment explains an outage. Many providers exit without deregistering.
-    fn is_certain(&self, outage: &Outage) -> bool {
+    fn is_certain(&self, outage: &InstanceOutage) -> bool {
         let may_have_exited = outage.is_lost || outage.cause == Cause::Heartbeat;
         let is_alarming = !may_have_exited || self.depleted.contains(&outage.service);
         self.has_lasted(outage) || (is_alarming && !outage.is_expected)
     }
 
-    fn is_incident(&self, part: &[&'a Outage]) -> bool {
+    fn is_incident(&self, part: &[&'a InstanceOutage]) -> bool {
         if part.iter().any(|outage| self.is_certain(outage)) {
             return true;
         }
@@ -134,7 +136,7 @@ impl<'a> Grouper<'a> {
     }
 
     /// Splits outages that began together into incidents, some of which may be empty.
-    fn split(&self, wave: &[&'a Outage]) -> Vec<Vec<&'a Outage>> {
+    fn split(&self, wave: &[&'a InstanceOutage]) -> Vec<Vec<&'a InstanceOutage>> {
         let mut rest = wave.to_vec();
         let mut parts = self.take_parts(&mut rest);
         let certain = rest.iter().filter(|outage| self.is_certain(outage));
@@ -145,12 +147,12 @@ impl<'a> Grouper<'a> {
         parts
     }
 
-    fn take_parts(&self, outages: &mut Vec<&'a Outage>) -> Vec<Vec<&'a Outage>> {
+    fn take_parts(&self, outages: &mut Vec<&'a InstanceOutage>) -> Vec<Vec<&'a InstanceOutage>> {
         let parts = std::iter::repeat_with(|| self.baseline.take_largest_part(outages)).take(MAX_PARTS);
         parts.take_while(|part| !part.is_empty()).filter(|part| self.is_incident(part)).collect()
     }
 
-    fn describe(&self, outages: &[&'a Outage]) -> Option<(Incident, BTreeSet<ServiceKey>)> {
+    fn describe(&self, outages: &[&'a InstanceOutage]) -> Option<(Incident, BTreeSet<ServiceKey>)> {
         let first = outages.first()?;
         // Unlike the times, this is the same on every member.
         let (key, address) = outages.iter().map(|outage| (&outage.service, &outage.address)).min()?;

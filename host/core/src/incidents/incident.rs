@@ -1,7 +1,7 @@
 //! An incident as the API shows it.
 
 use super::changes::ChangeSearch;
-use crate::events::{Outage, Reason};
+use crate::events::{InstanceOutage, Reason};
 use crate::instance::Cause;
 use crate::naming::ServiceState;
 use crate::time::Millis;
@@ -119,9 +119,9 @@ pub struct Consumers {
 }
 
 /// Returns the most frequent causes of `outages`.
-pub fn count_causes<'a>(outages: impl IntoIterator<Item = &'a Outage>) -> Vec<CauseCount> {
+pub fn count_causes<'a>(outages: impl IntoIterator<Item = &'a InstanceOutage>) -> Vec<CauseCount> {
     let mut counts = BTreeMap::new();
-    for Outage { cause, reason, .. } in outages {
+    for InstanceOutage { cause, reason, .. } in outages {
         let code = reason.as_ref().map_or("", Reason::code);
         let first = || CauseCount {
             kind: *cause,

@@ -5,7 +5,7 @@
 
 use super::common::{DEAD_HOST_RATIO, MIN_HOST_PROCESSES, processes};
 use super::situation::ServiceSituation;
-use crate::events::Outage;
+use crate::events::InstanceOutage;
 use crate::hash::HashMap;
 use crate::ids::ServiceKey;
 use crate::time::Millis;
@@ -23,8 +23,8 @@ const fn places<'a>(service: &'a ServiceKey, host: &'a str, cluster: &'a str) ->
 }
 
 /// Returns the replaced losses in the last `window` before their service, host or service cluster died.
-pub(super) fn crashes<'a>(services: &[&'a ServiceSituation], window: Millis) -> Vec<&'a Outage> {
-    let mut by_place = HashMap::<Place<'a>, (Vec<&'a Outage>, usize)>::default();
+pub(super) fn crashes<'a>(services: &[&'a ServiceSituation], window: Millis) -> Vec<&'a InstanceOutage> {
+    let mut by_place = HashMap::<Place<'a>, (Vec<&'a InstanceOutage>, usize)>::default();
     // The other services were shut down in order.
     let in_use = services.iter().filter(|one| !one.outages.is_empty() || one.working().next().is_some());
     for loss in in_use.flat_map(|service| &service.replaced) {

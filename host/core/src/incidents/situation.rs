@@ -4,7 +4,7 @@ use super::flapping::flapping_instances;
 use crate::audit::{AuditEntry, instance_resource};
 use crate::concern::Concern;
 use crate::events::{
-    HealthHistory, InstanceAddress, LOSS_LIFETIME, Outage, Reason, ServiceStates, SharedLapses,
+    HealthHistory, InstanceAddress, InstanceOutage, LOSS_LIFETIME, Reason, ServiceStates, SharedOutages,
 };
 use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
@@ -43,9 +43,9 @@ pub struct ServiceSituation {
     /// `Unknown` unless it has failures or losses, and [`Situation::decide_states`] has run.
     pub state: ServiceState,
     /// Sorted by address.
-    pub outages: Vec<Outage>,
+    pub outages: Vec<InstanceOutage>,
     /// The losses that an earlier arrival seems to replace. They are not among `outages`.
-    pub replaced: Vec<Outage>,
+    pub replaced: Vec<InstanceOutage>,
     /// Its flapping instances.
     pub flapping: BTreeMap<InstanceAddress, Concern>,
     /// The concerns that the probing members report.
@@ -59,11 +59,12 @@ pub struct ServiceSituation {
 pub struct Recollection {
     recorded_since: Millis,
     is_partial: bool,
-    outages: Vec<Outage>,
+    outages: Vec<InstanceOutage>,
     flapping: Vec<(ServiceKey, InstanceAddress, Concern)>,
     /// Only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lapses: Option<SharedLapses>,
+    #[serde(rename = "lapses")]
+    pub service_outages: Option<SharedOutages>,
 }
 
 /// The latest entry of the health log for each instance; `None` if it is a recovery.
@@ -122,7 +123,7 @@ impl ServiceSituation {
         let key = &self.snapshot.key;
         let failing =
             self.snapshot.instances.iter().filter(|one| one.is_in_service() && one.health().is_failure());
-        self.outages = failing.map(|instance| history().outage(now, key, instance)).collect();
+        self.outages = failing.map(|instance| history().instance_outage(now, key, instance)).collect();
         if self.outages.is_empty() {
             return;
         }
@@ -133,7 +134,7 @@ impl ServiceSituation {
         }
     }
 
-    fn add_replaced(&mut self, mut losses: Vec<Outage>) {
+    fn add_replaced(&mut self, mut losses: Vec<InstanceOutage>) {
         losses.append(&mut self.replaced);
         losses.retain(|one| self.listed(&one.address).is_none() && self.position(&one.address).is_none());
         losses.sort_by(|a, b| a.address.cmp(&b.address));
@@ -182,7 +183,7 @@ impl Situation {
     }
 
     /// Returns all outages.
-    pub fn outages(&self) -> impl Iterator<Item = &Outage> {
+    pub fn outages(&self) -> impl Iterator<Item = &InstanceOutage> {
         self.services.values().flat_map(|service| &service.outages)
     }
 
@@ -206,7 +207,7 @@ impl Situation {
             is_partial: self.is_partial || outages.get(MAX_RECALLED).is_some_and(|outage| outage.is_lost),
             outages: outages.into_iter().chain(replaced).take(MAX_RECALLED).cloned().collect(),
             flapping: flapping.take(MAX_RECALLED).collect(),
-            lapses: None,
+            service_outages: None,
         }
     }
 
@@ -236,8 +237,8 @@ impl Situation {
         }
     }
 
-    fn add_outages(&mut self, outages: impl IntoIterator<Item = Outage>) {
-        let mut by_service = ServiceMap::<Vec<Outage>>::default();
+    fn add_outages(&mut self, outages: impl IntoIterator<Item = InstanceOutage>) {
+        let mut by_service = ServiceMap::<Vec<InstanceOutage>>::default();
         for outage in outages {
             by_service.entry(outage.service.clone()).or_default().push(outage);
         }
@@ -252,7 +253,7 @@ impl Situation {
                 } else if let Some(index) = service.position(&outage.address) {
                     let known = &mut service.outages[index];
                     if outage.since < known.since {
-                        *known = Outage { is_lost: known.is_lost, ..outage };
+                        *known = InstanceOutage { is_lost: known.is_lost, ..outage };
                     }
                 } else if outage.is_lost && service.listed(&outage.address).is_none() {
                     losses.push(outage);

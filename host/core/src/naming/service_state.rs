@@ -3,7 +3,7 @@
 //! A service is down from losing its last working instance until one works. Only the instances that are
 //! [in service](Instance::is_in_service) count, also for whether a service is empty.
 
-use super::lapse::Lapse;
+use super::outage::ServiceOutage;
 use crate::listed::{Health, Listed};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -88,22 +88,22 @@ impl ServiceState {
     pub fn of(
         now: Millis,
         counts: HealthCounts,
-        lapse: Option<&Lapse>,
+        outage: Option<&ServiceOutage>,
         is_subscribed: bool,
         is_current: bool,
     ) -> Self {
         // After an outage, only a pass shows that it is over.
-        let works = counts.working > 0 || (counts.pending > 0 && lapse.is_none());
-        let is_overdue = lapse.is_some_and(|lapse| now >= lapse.grace_end);
+        let works = counts.working > 0 || (counts.pending > 0 && outage.is_none());
+        let is_overdue = outage.is_some_and(|outage| now >= outage.grace_end);
         match counts {
             _ if !is_current => Self::Unknown,
             HealthCounts { failing: 1.., .. } if works => Self::Degraded,
             _ if works => Self::Working,
             HealthCounts { blind: 1.., .. } => Self::Unknown,
             HealthCounts { failing: 1.., .. } | HealthCounts { standby: 1.., .. } => Self::Down,
-            _ if lapse.is_some_and(|lapse| lapse.is_outage(now, is_subscribed)) => Self::Down,
-            // The lapse follows the instances by a moment, and has yet to record how they ended.
-            _ if counts.is_empty() && lapse.is_some_and(|lapse| lapse.down_since.is_some()) => Self::Down,
+            _ if outage.is_some_and(|outage| outage.is_down(now, is_subscribed)) => Self::Down,
+            // The outage follows the instances by a moment, and has yet to record how they ended.
+            _ if counts.is_empty() && outage.is_some_and(|outage| outage.down_since.is_some()) => Self::Down,
             _ if counts.is_empty() => Self::Idle,
             _ if is_overdue => Self::Down,
             _ => Self::Starting,

@@ -125,8 +125,8 @@ impl Refill {
     }
 
     /// Records that no service could be read. Nacos may come back empty.
-    pub(super) fn lose_sight(&mut self, is_outage: bool) {
-        if is_outage {
+    pub(super) fn lose_sight(&mut self, is_down: bool) {
+        if is_down {
             self.returned = None;
             self.had_outage = true;
             self.services.values_mut().for_each(|service| service.unseen.clear());
@@ -212,9 +212,9 @@ mod tests {
             listing.0.into_values().rev().flat_map(|(_, instances)| instances).map(|one| one.port).collect()
         }
 
-        fn fail(&mut self, second: u64, is_outage: bool) {
+        fn fail(&mut self, second: u64, is_down: bool) {
             self.refill.begin_reading(self.start + Duration::from_secs(second));
-            self.refill.lose_sight(is_outage);
+            self.refill.lose_sight(is_down);
         }
     }
 
@@ -256,15 +256,15 @@ mod tests {
 
     #[test]
     fn failed_reading_pauses_the_time_and_an_outage_restarts_it() {
-        for (is_outage, end) in [(false, 120), (true, 160)] {
+        for (is_down, end) in [(false, 120), (true, 160)] {
             let mut link = Link::new(false);
             link.read(0, &[1, 2, 3]);
             link.fail(1, false);
             link.read(10, &[1, 2]);
-            link.fail(50, is_outage);
+            link.fail(50, is_down);
             link.read(100, &[1]);
             assert_eq!(link.read(end - 1, &[1]), [1, 2, 3]);
-            assert_eq!(link.read(end, &[1]), if is_outage { vec![1] } else { vec![1, 2] });
+            assert_eq!(link.read(end, &[1]), if is_down { vec![1] } else { vec![1, 2] });
         }
     }
 

@@ -83,7 +83,7 @@ impl Follower<'_> {
             refill.forget(|instance| link.is_registered(instance));
         }
         if read.is_err() {
-            refill.lose_sight(cache.is_outage(self.source).await);
+            refill.lose_sight(cache.is_down(self.source).await);
         }
         self.accept(read).await?;
         let mislabelled =

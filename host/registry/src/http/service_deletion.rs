@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 /// Removes an empty service (N130, N131), and ends its outage.
 pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> HttpResult {
     catch_up::unless(call, &service, |found| found.is_some_and(|found| found.instances.is_empty())).await?;
-    retire_lapsed(call, &service).await?;
+    retire_in_outage(call, &service).await?;
     call.app.naming.delete_service(service).await?;
     Ok(done(call))
 }
 
-/// Retires a service without instances that has a lapse. Members cannot tell a deletion from an expiry.
-async fn retire_lapsed(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiError> {
-    if states::states(call.app).lapse(service).is_none() {
+/// Retires a service without instances that has an outage. Members cannot tell a deletion from an expiry.
+async fn retire_in_outage(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiError> {
+    if states::states(call.app).outage(service).is_none() {
         return Ok(());
     }
     let found = states::find(call.app, service).await;

@@ -5,12 +5,12 @@
 //!
 //! The line after the header is the exception: it has the latest list time, and is overwritten in place. It
 //! also reads as an empty list, so releases that do not know the time pass over it.
-//! So does a line with the lapses, of which the last one wins too.
+//! So does a line with the outages, of which the last one wins too.
 
 use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
 use muster_core::Listed;
-use muster_core::events::SharedLapses;
+use muster_core::events::SharedOutages;
 use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 const HEADER: &str = r#"{"muster":"instances last seen","version":1}"#;
-/// The start of a line with the lapses.
-const LAPSES_START: &[u8] = br#"{"lapses":"#;
+/// The start of a line with the outages.
+const OUTAGES_START: &[u8] = br#"{"outages":"#;
 /// More than the header and the line of the list time take.
 const MAX_HEAD_BYTES: u64 = 1_024;
 /// Maximum size of the current lists. Further lists are not stored.
@@ -73,8 +73,8 @@ struct TimeLine {
 }
 
 #[derive(Deserialize)]
-struct LapsesLine {
-    lapses: SharedLapses,
+struct OutagesLine {
+    outages: SharedOutages,
 }
 
 /// Returns the end of a line that has something else than a list.
@@ -82,19 +82,19 @@ fn encode_no_list() -> io::Result<Vec<u8>> {
     Ok(encode(&ServiceKey::new("", "", "-"), &[])?.split_off(1))
 }
 
-/// Reads the saved lapses, however old they are. A file of a release before 0.10.0 has none.
-pub(super) fn read_lapses(path: &Path) -> Result<SharedLapses, ReadError> {
-    let mut lapses = SharedLapses::default();
-    let Some((lines, _)) = open(path)? else { return Ok(lapses) };
+/// Reads the saved outages, however old they are. A file of a release before 0.10.0 has none.
+pub(super) fn read_outages(path: &Path) -> Result<SharedOutages, ReadError> {
+    let mut outages = SharedOutages::default();
+    let Some((lines, _)) = open(path)? else { return Ok(outages) };
     for line in lines {
         let line = line?;
-        if line.starts_with(LAPSES_START)
-            && let Ok(line) = serde_json::from_slice::<LapsesLine>(&line)
+        if line.starts_with(OUTAGES_START)
+            && let Ok(line) = serde_json::from_slice::<OutagesLine>(&line)
         {
-            lapses = line.lapses;
+            outages = line.outages;
         }
     }
-    Ok(lapses)
+    Ok(outages)
 }
 
 /// Returns the start of the line of the list time. It has the same length for every time.
@@ -164,9 +164,9 @@ pub(super) struct ListFile {
     live_bytes: u64,
     warned_full: bool,
     list_time: Millis,
-    /// The latest line with the lapses.
-    lapses: Vec<u8>,
-    has_new_lapses: bool,
+    /// The latest line with the outages.
+    outages: Vec<u8>,
+    has_new_outages: bool,
 }
 
 impl ListFile {
@@ -180,8 +180,8 @@ impl ListFile {
             live_bytes: 0,
             warned_full: false,
             list_time: Millis(0),
-            lapses: Vec::new(),
-            has_new_lapses: false,
+            outages: Vec::new(),
+            has_new_outages: false,
         }
     }
 
@@ -191,7 +191,7 @@ impl ListFile {
 
     /// Writes the changed lists. After an error, the next write replaces the file.
     pub(super) fn write(&mut self, published: &PublishedServices) -> io::Result<()> {
-        let live_bytes = self.live_bytes + self.lapses.len() as u64;
+        let live_bytes = self.live_bytes + self.outages.len() as u64;
         let written = match self.file.take().zip(published.take_unsaved()) {
             Some((file, changed)) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * live_bytes) => {
                 self.append(file, &changed, published)
@@ -202,17 +202,17 @@ impl ListFile {
         Ok(())
     }
 
-    /// Sets the lapses that the next [`write`](Self::write) saves.
-    pub(super) fn set_lapses(&mut self, lapses: &SharedLapses) -> io::Result<()> {
-        self.lapses = [LAPSES_START, &serde_json::to_vec(lapses)?, b",", &encode_no_list()?].concat();
-        self.has_new_lapses = true;
+    /// Sets the outages that the next [`write`](Self::write) saves.
+    pub(super) fn set_outages(&mut self, outages: &SharedOutages) -> io::Result<()> {
+        self.outages = [OUTAGES_START, &serde_json::to_vec(outages)?, b",", &encode_no_list()?].concat();
+        self.has_new_outages = true;
         Ok(())
     }
 
-    fn write_lapses(&mut self, out: &mut impl Write) -> io::Result<()> {
-        self.has_new_lapses = false;
-        self.bytes += self.lapses.len() as u64;
-        out.write_all(&self.lapses)
+    fn write_outages(&mut self, out: &mut impl Write) -> io::Result<()> {
+        self.has_new_outages = false;
+        self.bytes += self.outages.len() as u64;
+        out.write_all(&self.outages)
     }
 
     /// Saves the latest list time, and returns whether it has changed.
@@ -240,7 +240,7 @@ impl ListFile {
         out.write_all(b"\n")?;
         out.write_all(encode_time(self.list_time).as_bytes())?;
         out.write_all(&encode_no_list()?)?;
-        self.write_lapses(&mut out)?;
+        self.write_outages(&mut out)?;
         for service in services {
             self.write_list(&mut out, &service.snapshot.key, Some(service))?;
         }
@@ -255,8 +255,8 @@ impl ListFile {
     ) -> io::Result<File> {
         let before = self.bytes;
         let mut out = BufWriter::new(file);
-        if self.has_new_lapses {
-            self.write_lapses(&mut out)?;
+        if self.has_new_outages {
+            self.write_outages(&mut out)?;
         }
         for key in changed {
             self.write_list(&mut out, key, published.get(key).as_deref())?;

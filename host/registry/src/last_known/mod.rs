@@ -1,5 +1,5 @@
 //! Stores the ephemeral instances in the data directory, so that a restarted node can serve them until their
-//! providers return. The lapses are stored with them, so that a restart of all members ends no outage.
+//! providers return. The outages are stored with them, so that a restart of all members ends no outage.
 //!
 //! One task writes the lists that have changed, at most once a second. It writes once
 //! more at shutdown, before connections are closed. I/O errors are only logged: without the file, the node
@@ -13,7 +13,7 @@ use crate::naming::{NamingError, NamingHandle, PublishedServices};
 use file::{ListFile, LoadedLists, ReadError};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
-use muster_core::events::{HealthHistory, SharedLapses};
+use muster_core::events::{HealthHistory, SharedOutages};
 use muster_core::{Instance, Millis, ServiceKey};
 use parking_lot::RwLock;
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ const RESTORE_BATCH: usize = 256;
 const BORROW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer
-/// ones of other members, and stores the published lists from then on. Restores and stores the lapses of
+/// ones of other members, and stores the published lists from then on. Restores and stores the outages of
 /// `history` too.
 ///
 /// Call this after the initial load: until then the file is neither read nor written.
@@ -52,8 +52,8 @@ pub async fn start(
     history: Arc<RwLock<HealthHistory>>,
     clock: Clock,
 ) -> Result<(), NamingError> {
-    let lapses = load_lapses(path.clone()).await;
-    history.write().restore_lapses(lapses);
+    let outages = load_outages(path.clone()).await;
+    history.write().restore_outages(outages);
     let file = path.clone();
     let saved = tokio::task::spawn_blocking(move || {
         let modified_at = file::modified_at(&std::fs::metadata(&file).ok()?).ok()?;
@@ -86,11 +86,11 @@ pub async fn start(
     Ok(())
 }
 
-async fn load_lapses(path: PathBuf) -> SharedLapses {
-    let read = tokio::task::spawn_blocking(move || file::read_lapses(&path)).await;
+async fn load_outages(path: PathBuf) -> SharedOutages {
+    let read = tokio::task::spawn_blocking(move || file::read_outages(&path)).await;
     read.unwrap_or_else(|error| Err(std::io::Error::from(error).into())).unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot read the saved outages; starting without them");
-        SharedLapses::default()
+        SharedOutages::default()
     })
 }
 
@@ -148,7 +148,7 @@ fn start_writer(
         file: ListFile::new(path),
         published,
         history,
-        lapses: None,
+        outages: None,
         clock,
         touched_at: None,
         failing: false,
@@ -165,7 +165,7 @@ async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
         };
         if is_stopping {
             // Their date tells the next processes which member has run longest.
-            writer.lapses = None;
+            writer.outages = None;
         }
         let started = Instant::now();
         writer = match tokio::task::spawn_blocking(move || writer.write_once()).await {
@@ -186,8 +186,8 @@ struct ListWriter {
     file: ListFile,
     published: Arc<PublishedServices>,
     history: Arc<RwLock<HealthHistory>>,
-    /// The lapses that `file` was last given.
-    lapses: Option<SharedLapses>,
+    /// The outages that `file` was last given.
+    outages: Option<SharedOutages>,
     clock: Clock,
     /// By the system clock, so that correcting it also corrects the age of the file.
     touched_at: Option<Millis>,
@@ -217,10 +217,10 @@ impl ListWriter {
 
     fn write(&mut self) -> std::io::Result<()> {
         let has_new_time = self.file.write_list_time(self.clock.latest_list_time())?;
-        let lapses = self.history.read().save_lapses();
-        if self.lapses.as_ref().is_none_or(|saved| !saved.has_same_lapses(&lapses)) {
-            self.file.set_lapses(&lapses)?;
-            self.lapses = Some(lapses);
+        let outages = self.history.read().save_outages();
+        if self.outages.as_ref().is_none_or(|saved| !saved.has_same_outages(&outages)) {
+            self.file.set_outages(&outages)?;
+            self.outages = Some(outages);
         }
         self.file.write(&self.published)?;
         let date = self.clock.system_date();

@@ -178,22 +178,22 @@ async fn shutdown_writes_the_latest_lists() {
 }
 
 #[test]
-fn last_whole_line_of_lapses_is_read_and_is_no_list() {
+fn last_whole_line_of_outages_is_read_and_is_no_list() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
-    let lapses = |namespace: &str| -> SharedLapses {
+    let outages = |namespace: &str| -> SharedOutages {
         serde_json::from_value(serde_json::json!({"open": [], "deleted": [[namespace, 1]]})).unwrap()
     };
-    let has = |expected: &SharedLapses| file::read_lapses(&path).unwrap().has_same_lapses(expected);
+    let has = |expected: &SharedOutages| file::read_outages(&path).unwrap().has_same_outages(expected);
     let mut file = Stored::new(&path);
     file.write([service("a", 1, &[80])]);
-    assert!(has(&SharedLapses::default()));
+    assert!(has(&SharedOutages::default()));
     for namespace in ["first", "second"] {
-        file.0.set_lapses(&lapses(namespace)).unwrap();
+        file.0.set_outages(&outages(namespace)).unwrap();
         file.write([]);
     }
     assert_eq!(read(&path), [entry("a", &[80])]);
     let mut appended = std::fs::File::options().append(true).open(&path).unwrap();
-    appended.write_all(br#"{"lapses":{"open":["#).unwrap();
-    assert!(has(&lapses("second")));
+    appended.write_all(br#"{"outages":{"open":["#).unwrap();
+    assert!(has(&outages("second")));
 }

@@ -52,7 +52,7 @@ pub(super) async fn start_observer(context: &StartContext<'_>, registry: &Runnin
     let store = context.store.clone();
     let services = registry.services.clone();
     let sources = Sources {
-        peer_lapses: Box::new(move || Box::pin(survey::peer_lapses(services.clone()))),
+        peer_outages: Box::new(move || Box::pin(survey::peer_outages(services.clone()))),
         read_barrier: Box::new(move || {
             let store = store.clone();
             Box::pin(async move { store.read_barrier().await.is_ok() })

@@ -17,8 +17,8 @@ impl ServiceInventory for RegistryInventory {
         self.naming.published().own_namespaces()
     }
 
-    fn has_lapses(&self, namespace: &str) -> bool {
-        self.events.history().has_lapses_in(namespace)
+    fn has_outages(&self, namespace: &str) -> bool {
+        self.events.history().has_outages_in(namespace)
     }
 
     fn count_lasting<'a>(&'a self, namespace: &'a str) -> BoxFuture<'a, Result<usize, ApiError>> {

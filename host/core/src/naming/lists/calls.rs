@@ -46,7 +46,7 @@ fn has_hiding_failure(service: &ServiceSnapshot, instance: &Listed) -> bool {
 }
 
 /// Returns whether an instance fails a check that it has passed before.
-fn has_lapsed(instance: &Listed) -> bool {
+fn has_regressed(instance: &Listed) -> bool {
     let check = &instance.check;
     instance.health() == Health::Failing && check.passed.iter().any(|one| Some(one) == check.revision())
 }
@@ -64,8 +64,8 @@ struct ProtocolPasses<'a> {
     may_have_primary: bool,
     /// The number of copies from another registry that have no remaining time.
     copies: usize,
-    /// The number of instances in service that [have lapsed](has_lapsed).
-    lapsed: usize,
+    /// The number of instances in service that [have regressed](has_regressed).
+    regressed: usize,
 }
 
 /// The passes in a list, by protocol.
@@ -87,8 +87,8 @@ impl<'a> Passes<'a> {
                 continue;
             }
             if !takes_calls(instance) {
-                if instance.is_in_service() && has_lapsed(instance) {
-                    all.entry(protocol(instance)).or_default().lapsed += 1;
+                if instance.is_in_service() && has_regressed(instance) {
+                    all.entry(protocol(instance)).or_default().regressed += 1;
                 }
                 // The check tells roles apart, so no primary is better for writers than a possible replica.
                 if has_single_primary && (check.has_role || instance.health() == Health::Standby) {
@@ -148,7 +148,7 @@ impl<'a> Passes<'a> {
         let Some(passes) = self.0.get(protocol(failing)) else { return false };
         let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
         // Copies are not probed and may be just as broken, so a few must not get the calls of many.
-        let has_enough_copies = has_lapsed(failing) && passes.copies >= passes.lapsed.max(1);
+        let has_enough_copies = has_regressed(failing) && passes.copies >= passes.regressed.max(1);
         has_enough_copies
             || (is_newcomer && passes.has_current)
             || check.failed.iter().any(|one| passes.revisions.contains(one))
@@ -405,7 +405,7 @@ pub(in crate::naming) enum Evidence {
     /// It has never passed, and fails or is a newcomer.
     None,
     /// It fails, but has passed before. Any revision counts, because operators change checks during outages.
-    Lapsed,
+    Regressed,
     /// It was in service before its check or its registration changed.
     Assumed,
     /// It passes, or is healthy and has no check.
@@ -418,7 +418,7 @@ impl Evidence {
             Health::ReportedDown | Health::Standby | Health::Failing if instance.check.passed.is_empty() => {
                 Self::None
             }
-            Health::ReportedDown | Health::Standby | Health::Failing => Self::Lapsed,
+            Health::ReportedDown | Health::Standby | Health::Failing => Self::Regressed,
             Health::Starting { .. } => Self::None,
             Health::Blind | Health::Pending if instance.check.is_newcomer() => Self::None,
             Health::Blind | Health::Pending => Self::Assumed,

@@ -108,16 +108,16 @@ impl World {
         was_blind && self.fleet.bindings.len() > 1 && self.now < changed_at + RECOVERS_WITHIN
     }
 
-    /// Passes a list to the observer of a node. With its first one, it takes the lapses of the others.
+    /// Passes a list to the observer of a node. With its first one, it takes the outages of the others.
     fn observe_list(&mut self, node: usize, list: &Arc<ServiceSnapshot>) -> Vec<Event> {
         let now = Millis(EPOCH + self.now);
         let has_adopted = std::mem::replace(&mut self.nodes[node].as_mut().unwrap().has_adopted, true);
         let peers = self.nodes.iter().flatten().filter(|_| !has_adopted);
-        let lapses: Vec<_> = peers.map(|peer| peer.events.1.share_lapses()).collect();
+        let outages: Vec<_> = peers.map(|peer| peer.events.1.share_outages()).collect();
         let (tracker, history) = &mut self.nodes[node].as_mut().unwrap().events;
         let update = ServiceUpdate { snapshot: Some(list.clone()), lost: Vec::new() };
         let mut events = tracker.observe(now, (&list.key, &update), |_| None, history);
-        let adopted = history.adopt_lapses(now, lapses);
+        let adopted = history.adopt_outages(now, outages);
         events.extend(adopted.iter().flat_map(|service| tracker.review(now, service, history)));
         events
     }

@@ -204,7 +204,7 @@ struct SimNode {
     members: MemberList,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
     events: (ServiceTracker, HealthHistory),
-    /// Whether it has taken the lapses of the others.
+    /// Whether it has taken the outages of the others.
     has_adopted: bool,
     skew: u64,
     /// The time for which it was frozen, which its clock does not count.

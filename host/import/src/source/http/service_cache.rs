@@ -90,7 +90,7 @@ impl ServiceCache {
     }
 
     /// Returns whether a failed [`Self::refresh`] was an outage: no namespace can be listed now either.
-    pub async fn is_outage(&self, server: &Server) -> bool {
+    pub async fn is_down(&self, server: &Server) -> bool {
         !server.0.lists_services(&self.followed).await
     }
 

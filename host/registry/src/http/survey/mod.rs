@@ -16,6 +16,6 @@ pub(super) mod summary;
 pub use counts::SubscriberCountCache;
 pub use incident::incident;
 pub use shared::SharedResult;
-pub use situation::{SituationCache, peer_lapses};
+pub use situation::{SituationCache, peer_outages};
 pub use states::StateView;
 pub use summary::{AsOf, ServiceName, ServiceSummary, VisibleServices, offload, services};

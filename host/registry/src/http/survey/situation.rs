@@ -10,7 +10,7 @@ use muster_api::views::ServiceSummary;
 use muster_base::clock::Clock;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
 use muster_core::audit::AuditLogKind;
-use muster_core::events::{HealthHistory, SharedLapses};
+use muster_core::events::{HealthHistory, SharedOutages};
 use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Millis, ServiceKey};
@@ -28,7 +28,7 @@ pub(crate) const SITUATION: RequestKind = RequestKind { name: "situation" };
 
 /// Time after its start in which a member may take old changes for new ones, as it catches up.
 const CATCH_UP_TIME: Millis = Millis::from_secs(60);
-const LAPSE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
+const OUTAGE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
 const LOG_PAGE_ENTRIES: usize = 1_000;
 /// Maximum number of sets of visible services whose incidents are cached.
 const MAX_GROUPINGS: usize = 16;
@@ -43,8 +43,9 @@ pub(crate) struct SituationRequest {
     before: Millis,
     /// The services in which it knows of outages.
     affected: Vec<ServiceKey>,
-    /// Whether it asks for the lapses too.
-    lapses: bool,
+    /// Whether it asks for the outages too.
+    #[serde(rename = "lapses")]
+    service_outages: bool,
 }
 
 /// The sources of the survey, and its latest results.
@@ -161,7 +162,7 @@ async fn observe(app: &NamingApi) -> Result<Arc<Observation>, ApiError> {
 async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<>, ApiError> {
     let own = observe(app).await?;
     let before = own.situation.recorded_since + CATCH_UP_TIME;
-    let request = SituationRequest { before, affected: own.affected.clone(), lapses: false };
+    let request = SituationRequest { before, affected: own.affected.clone(), service_outages: false };
     let (responses, subscribers) = tokio::join!(
         app.peers.request_all::<Box<RawValue>>(SITUATION, &request),
         SubscriberCounts::fetch(app)
@@ -231,18 +232,18 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     })
 }
 
-/// Returns the lapses of the other members, once one that is current has responded.
-pub async fn peer_lapses(app: Arc<NamingApi>) -> Vec<SharedLapses> {
-    let request = SituationRequest { before: Millis(0), affected: Vec::new(), lapses: true };
+/// Returns the outages of the other members, once one that is current has responded.
+pub async fn peer_outages(app: Arc<NamingApi>) -> Vec<SharedOutages> {
+    let request = SituationRequest { before: Millis(0), affected: Vec::new(), service_outages: true };
     loop {
         let responses = app.peers.request_all::<(Recollection, IgnoredAny)>(SITUATION, &request).await;
         let is_alone = responses.value.is_empty() && responses.missing.is_empty();
-        let lapses: Vec<_> =
-            responses.value.into_iter().filter_map(|response| response.value.0.lapses).collect();
-        if is_alone || !lapses.is_empty() {
-            return lapses;
+        let service_outages: Vec<_> =
+            responses.value.into_iter().filter_map(|response| response.value.0.service_outages).collect();
+        if is_alone || !service_outages.is_empty() {
+            return service_outages;
         }
-        tokio::time::sleep(LAPSE_RETRY_DELAY).await;
+        tokio::time::sleep(OUTAGE_RETRY_DELAY).await;
     }
 }
 
@@ -252,9 +253,9 @@ pub(crate) async fn respond(app: Arc<NamingApi>, request: SituationRequest) -> O
     let report = LocalReport::read(&app, [request.affected, own.affected.clone()].concat()).await?;
     let encode = move || {
         let mut response = (own.situation.recall(request.before), report);
-        // A member that is behind may have missed the end of a lapse.
-        if request.lapses && app.status.data_current.failure().is_none() {
-            response.0.lapses = Some(app.situation.history.read().share_lapses());
+        // A member that is behind may have missed the end of an outage.
+        if request.service_outages && app.status.data_current.failure().is_none() {
+            response.0.service_outages = Some(app.situation.history.read().share_outages());
         }
         to_raw_value(&response).ok().filter(fits_in_response)
     };

@@ -16,7 +16,7 @@ pub struct StateView {
 }
 
 impl StateView {
-    /// Reads the lapses, and asks the other members for their subscribers.
+    /// Reads the outages, and asks the other members for their subscribers.
     pub(crate) async fn fetch(app: &NamingApi) -> Result<Self, ApiError> {
         let subscribers = SubscriberCounts::fetch(app).await?;
         Ok(Self { states: states(app), subscribers })
@@ -25,7 +25,7 @@ impl StateView {
     /// Like the views, but counts subscribers only while they can decide a state, and only for `patience`.
     pub async fn for_metrics(app: &NamingApi, patience: std::time::Duration) -> Self {
         let mut subscribers = SubscriberCounts::default();
-        if states(app).lapsed().next().is_some() {
+        if states(app).in_outage().next().is_some() {
             subscribers = SubscriberCounts::fetch_within(app, patience).await;
         }
         Self { states: states(app), subscribers }
@@ -51,7 +51,7 @@ impl StateView {
         &self,
         exists: impl Fn(&ServiceKey) -> bool,
     ) -> impl Iterator<Item = Arc<ServiceSnapshot>> {
-        self.states.lapsed().filter(move |key| !exists(key)).filter_map(|key| self.missed(key))
+        self.states.in_outage().filter(move |key| !exists(key)).filter_map(|key| self.missed(key))
     }
 
     fn missed(&self, key: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
@@ -60,7 +60,7 @@ impl StateView {
     }
 }
 
-/// Returns the lapses that this member has now.
+/// Returns the outages that this member has now.
 pub(crate) fn states(app: &NamingApi) -> ServiceStates {
     app.situation.history.read().states(app.clock.date(), app.status.data_current.failure().is_none())
 }
@@ -72,7 +72,7 @@ pub(crate) async fn find(app: &NamingApi, key: &ServiceKey) -> Result<Arc<Servic
         return Ok(elsewhere.snapshot.clone());
     }
     if is_absent
-        && states(app).lapse(key).is_some()
+        && states(app).outage(key).is_some()
         && let Some(removed) = StateView::fetch(app).await?.missed(key)
     {
         return Ok(removed);

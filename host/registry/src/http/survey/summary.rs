@@ -8,7 +8,7 @@ use crate::http::long_reply;
 pub use muster_api::views::{ServiceName, ServiceSummary};
 use muster_cluster::{Aggregated, MissingMember};
 use muster_core::access::Action;
-use muster_core::events::Outage;
+use muster_core::events::InstanceOutage;
 use muster_core::health::CheckRules;
 use muster_core::incidents::{Grouping, ServiceSituation, count_causes};
 use muster_core::named_check::SelectedCheck;
@@ -48,7 +48,7 @@ pub(crate) fn of(
     let outages = outages(survey, &snapshot.key);
     let oldest = outages.iter().min_by_key(|outage| outage.since);
     let concerns = survey.situation.services.get(&snapshot.key).map(ServiceSituation::concerns);
-    let emptied_at = view.states.lapse(&snapshot.key).and_then(|lapse| lapse.emptied_at);
+    let emptied_at = view.states.outage(&snapshot.key).and_then(|outage| outage.emptied_at);
     let mut health = snapshot.summary(protection, view.of(snapshot));
     health.may_be_empty &= emptied_at.is_none();
     let fallback_sites = snapshot.fallback_sites();
@@ -76,7 +76,7 @@ pub(crate) fn of(
     }
 }
 
-fn outages<'a>(survey: &'a Survey, service: &ServiceKey) -> &'a [Outage] {
+fn outages<'a>(survey: &'a Survey, service: &ServiceKey) -> &'a [InstanceOutage] {
     survey.situation.services.get(service).map_or(&[], |service| &service.outages)
 }
 

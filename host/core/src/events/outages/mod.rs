@@ -3,7 +3,9 @@
 use crate::check_state::STARTUP_PERIOD;
 use crate::hash::HashMap;
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::naming::{HealthCounts, Lapse, LapseOutcome, LapseReport, ServiceSnapshot, ServiceState};
+use crate::naming::{
+    HealthCounts, OutageOutcome, OutageReport, ServiceOutage, ServiceSnapshot, ServiceState,
+};
 use crate::retirement::Retirement;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -11,11 +13,11 @@ use std::cmp::Reverse;
 
 /// Time after which an empty service is forgotten.
 const EMPTY_LIFETIME: Millis = Millis::from_secs(24 * 3_600);
-/// Maximum number of lapses of empty services. The oldest go first.
+/// Maximum number of outages of empty services. The oldest go first.
 const MAX_EMPTY_SERVICES: usize = 10_000;
-/// Maximum number of lapses that a member passes to another.
+/// Maximum number of outages that a member passes to another.
 const MAX_SHARED: usize = 2_000;
-/// Time in which the processes of a deleted namespace may stop without causing a lapse.
+/// Time in which the processes of a deleted namespace may stop without causing an outage.
 const NAMESPACE_GRACE: Millis = Millis::from_secs(600);
 
 /// A service that has been down for this long has failed, however its instances leave. It lets an application
@@ -42,37 +44,37 @@ pub(super) struct Sighting {
 }
 
 impl Sighting {
-    /// Decides how a service that is empty since `emptied_at` has ended. `lapse` has what was known before.
-    fn outcome(&self, emptied_at: Millis, lapse: Option<&Lapse>) -> LapseOutcome {
+    /// Decides how a service that is empty since `emptied_at` has ended. `outage` has what was known before.
+    fn outcome(&self, emptied_at: Millis, outage: Option<&ServiceOutage>) -> OutageOutcome {
         let deadline = self.retirement.and_then(|retirement| retirement.deadline);
-        let deadline = deadline.or(lapse.and_then(|lapse| lapse.retired_by));
+        let deadline = deadline.or(outage.and_then(|outage| outage.retired_by));
         let is_permanent = self.retirement.is_some() && deadline.is_none();
-        let earlier = lapse.and_then(|lapse| lapse.outcome);
-        let has_failed = lapse.is_some_and(|lapse| {
-            let down_for = lapse.down_since.map(|since| emptied_at.since(since).since(self.silence));
+        let earlier = outage.and_then(|outage| outage.outcome);
+        let has_failed = outage.is_some_and(|outage| {
+            let down_for = outage.down_since.map(|since| emptied_at.since(since).since(self.silence));
             // An arrival that is overdue has never worked, so it is not merely shutting down.
-            let is_overdue = down_for.is_some() && lapse.has_arrival && emptied_at >= lapse.grace_end;
-            matches!(earlier, Some(LapseOutcome::Failed(_))) || down_for >= Some(FAILED_AFTER) || is_overdue
+            let is_overdue = down_for.is_some() && outage.has_arrival && emptied_at >= outage.grace_end;
+            matches!(earlier, Some(OutageOutcome::Failed(_))) || down_for >= Some(FAILED_AFTER) || is_overdue
         });
         match earlier {
-            _ if deadline.is_some_and(|deadline| emptied_at <= deadline) => LapseOutcome::Retired,
-            _ if self.is_newly_retired && is_permanent => LapseOutcome::Retired,
-            Some(outcome) if lapse.is_some_and(|lapse| lapse.emptied_at.is_some()) => outcome,
-            _ if has_failed => LapseOutcome::Failed(emptied_at),
-            _ if is_permanent => LapseOutcome::Retired,
-            _ if self.has_lost => LapseOutcome::Failed(emptied_at),
-            _ => LapseOutcome::Stopped,
+            _ if deadline.is_some_and(|deadline| emptied_at <= deadline) => OutageOutcome::Retired,
+            _ if self.is_newly_retired && is_permanent => OutageOutcome::Retired,
+            Some(outcome) if outage.is_some_and(|outage| outage.emptied_at.is_some()) => outcome,
+            _ if has_failed => OutageOutcome::Failed(emptied_at),
+            _ if is_permanent => OutageOutcome::Retired,
+            _ if self.has_lost => OutageOutcome::Failed(emptied_at),
+            _ => OutageOutcome::Stopped,
         }
     }
 }
 
-/// The lapses that a member passes to another, which has missed their start, or to its own next process.
+/// The outages that a member passes to another, which has missed their start, or to its own next process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct SharedLapses {
+pub struct SharedOutages {
     /// Newest first.
-    open: Vec<(ServiceKey, Lapse)>,
+    open: Vec<(ServiceKey, ServiceOutage)>,
     deleted: Vec<(Box<str>, Millis)>,
-    /// Set for saved lapses: the last time at which their member was current.
+    /// Set for saved outages: the last time at which their member was current.
     #[serde(default)]
     saved_at: Option<Millis>,
     /// Since when a running member has followed them.
@@ -80,37 +82,37 @@ pub struct SharedLapses {
     followed_since: Millis,
 }
 
-impl SharedLapses {
-    /// Returns whether both have the same lapses, whenever they were taken.
-    pub fn has_same_lapses(&self, other: &Self) -> bool {
+impl SharedOutages {
+    /// Returns whether both have the same outages, whenever they were taken.
+    pub fn has_same_outages(&self, other: &Self) -> bool {
         self.open == other.open && self.deleted == other.deleted
     }
 }
 
-/// The result of [`Lapses::resume`].
+/// The result of [`ServiceOutages::resume`].
 #[derive(Debug, Default)]
 pub(super) struct Resumption {
-    /// The services whose lapses were taken.
+    /// The services whose outages were taken.
     pub adopted: Vec<ServiceKey>,
     /// The services that were reported as down, and whose recovery no member may have seen.
     pub reported: Vec<ServiceKey>,
 }
 
-/// The open lapses that this member knows of.
+/// The open outages that this member knows of.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lapses {
-    open: ServiceMap<Lapse>,
+pub(super) struct ServiceOutages {
+    open: ServiceMap<ServiceOutage>,
     /// The recently deleted namespaces, with the time of their deletion.
     deleted: HashMap<Box<str>, Millis>,
     /// Those of the previous process, until the other members have been asked for later ones.
-    saved: Option<SharedLapses>,
+    saved: Option<SharedOutages>,
     followed_since: Millis,
     /// The last time at which this member was current.
     pub current_at: Millis,
 }
 
-impl Lapses {
-    pub(super) fn get_mut(&mut self, service: &ServiceKey) -> Option<&mut Lapse> {
+impl ServiceOutages {
+    pub(super) fn get_mut(&mut self, service: &ServiceKey) -> Option<&mut ServiceOutage> {
         self.open.get_mut(service)
     }
 
@@ -129,28 +131,28 @@ impl Lapses {
         }
     }
 
-    /// Opens, updates or ends the lapse of a service. Returns its outcome, if the service is empty and that
+    /// Opens, updates or ends the outage of a service. Returns its outcome, if the service is empty and that
     /// is known.
     pub(super) fn follow(
         &mut self,
         now: Millis,
         service: &ServiceKey,
         seen: Sighting,
-    ) -> Option<LapseOutcome> {
+    ) -> Option<OutageOutcome> {
         let Sighting { counts, had_instances, .. } = seen;
         if counts.working > 0 {
             self.open.remove(service);
             return None;
         }
         let known = self.open.get(service);
-        let emptied_at = known.and_then(|lapse| lapse.emptied_at).unwrap_or(now);
+        let emptied_at = known.and_then(|outage| outage.emptied_at).unwrap_or(now);
         let outcome = counts.is_empty().then(|| seen.outcome(emptied_at, known));
-        let is_retired = outcome == Some(LapseOutcome::Retired);
+        let is_retired = outcome == Some(OutageOutcome::Retired);
         let has_emptied = had_instances && counts.is_empty() && !is_retired;
         let lacks_working = !counts.is_empty() && counts.pending == 0 && counts.blind == 0;
         if (has_emptied || lacks_working) && seen.is_current && !self.is_deleted(service) {
             let since = if had_instances { now } else { now + STARTUP_PERIOD };
-            let lapse = Lapse {
+            let outage = ServiceOutage {
                 since,
                 grace_end: since,
                 outcome: None,
@@ -159,33 +161,33 @@ impl Lapses {
                 retired_by: None,
                 has_arrival: !had_instances,
                 is_ephemeral: true,
-                report: LapseReport::Nothing,
+                report: OutageReport::Nothing,
             };
-            self.open.entry(service.clone()).or_insert(lapse);
+            self.open.entry(service.clone()).or_insert(outage);
         }
-        let Some(lapse) = self.open.get_mut(service) else { return outcome.filter(|_| is_retired) };
-        lapse.is_ephemeral = seen.is_ephemeral.unwrap_or(lapse.is_ephemeral);
+        let Some(outage) = self.open.get_mut(service) else { return outcome.filter(|_| is_retired) };
+        outage.is_ephemeral = seen.is_ephemeral.unwrap_or(outage.is_ephemeral);
         if outcome.is_some() {
-            lapse.outcome = outcome;
-            lapse.emptied_at = Some(emptied_at);
-        } else if lapse.emptied_at.take().is_some() {
+            outage.outcome = outcome;
+            outage.emptied_at = Some(emptied_at);
+        } else if outage.emptied_at.take().is_some() {
             // Processes that restart in a loop return sooner, and get no new grace.
-            let had_arrival = std::mem::replace(&mut lapse.has_arrival, true);
+            let had_arrival = std::mem::replace(&mut outage.has_arrival, true);
             if !had_arrival || now.since(emptied_at) >= STARTUP_PERIOD {
-                lapse.grace_end = now + STARTUP_PERIOD;
-                if lapse.outcome == Some(LapseOutcome::Retired) {
-                    lapse.report = LapseReport::Nothing;
+                outage.grace_end = now + STARTUP_PERIOD;
+                if outage.outcome == Some(OutageOutcome::Retired) {
+                    outage.report = OutageReport::Nothing;
                 }
             }
         }
-        let is_down = ServiceState::of(now, counts, Some(&*lapse), false, true) == ServiceState::Down;
-        lapse.down_since = (is_down && outcome.is_none()).then(|| lapse.down_since.unwrap_or(now));
-        lapse.since = lapse.since.min(lapse.down_since.unwrap_or(lapse.since));
+        let is_down = ServiceState::of(now, counts, Some(&*outage), false, true) == ServiceState::Down;
+        outage.down_since = (is_down && outcome.is_none()).then(|| outage.down_since.unwrap_or(now));
+        outage.since = outage.since.min(outage.down_since.unwrap_or(outage.since));
         outcome
     }
 
-    /// Merges another member's lapses with those of this one. Returns their services.
-    pub(super) fn adopt(&mut self, shared: SharedLapses) -> Vec<ServiceKey> {
+    /// Merges another member's outages with those of this one. Returns their services.
+    pub(super) fn adopt(&mut self, shared: SharedOutages) -> Vec<ServiceKey> {
         shared.deleted.iter().for_each(|(namespace, at)| self.delete_namespace(*at, namespace));
         let mut services = Vec::new();
         for (service, theirs) in shared.open {
@@ -198,14 +200,14 @@ impl Lapses {
         services
     }
 
-    /// Keeps the lapses of the previous process for [`resume`](Self::resume).
-    pub(super) fn restore(&mut self, saved: SharedLapses) {
-        self.saved = Some(SharedLapses { saved_at: saved.saved_at.or(Some(Millis(0))), ..saved });
+    /// Keeps the outages of the previous process for [`resume`](Self::resume).
+    pub(super) fn restore(&mut self, saved: SharedOutages) {
+        self.saved = Some(SharedOutages { saved_at: saved.saved_at.or(Some(Millis(0))), ..saved });
     }
 
-    /// Takes the lapses of the running `peers`. If all of them have just started too, takes the latest saved
-    /// ones instead: an earlier file may have a lapse that has ended since.
-    pub(super) fn resume(&mut self, now: Millis, peers: Vec<SharedLapses>) -> Resumption {
+    /// Takes the outages of the running `peers`. If all of them have just started too, takes the latest saved
+    /// ones instead: an earlier file may have an outage that has ended since.
+    pub(super) fn resume(&mut self, now: Millis, peers: Vec<SharedOutages>) -> Resumption {
         let (mut taken, saved): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| peer.saved_at.is_none());
         let mut reported = Vec::new();
@@ -214,7 +216,7 @@ impl Lapses {
             let latest = saved.into_iter().chain([own]).max_by_key(|one| one.saved_at).unwrap_or_default();
             // A member that has run throughout has sent the recoveries.
             if taken.iter().all(|peer| Some(peer.followed_since) > latest.saved_at) {
-                let open = latest.open.iter().filter(|(_, lapse)| lapse.report != LapseReport::Nothing);
+                let open = latest.open.iter().filter(|(_, outage)| outage.report != OutageReport::Nothing);
                 reported = open.map(|(service, _)| service.clone()).collect();
             }
             if taken.is_empty() {
@@ -226,7 +228,7 @@ impl Lapses {
     }
 
     /// Returns what another member gets.
-    pub(super) fn share(&self) -> SharedLapses {
+    pub(super) fn share(&self) -> SharedOutages {
         let mut shared = self.saved.clone().unwrap_or_else(|| self.list());
         shared.open.truncate(MAX_SHARED);
         shared.deleted.truncate(MAX_SHARED);
@@ -234,33 +236,37 @@ impl Lapses {
     }
 
     /// Returns what the next process gets.
-    pub(super) fn save(&self) -> SharedLapses {
-        self.saved.clone().unwrap_or_else(|| SharedLapses { saved_at: Some(self.current_at), ..self.list() })
+    pub(super) fn save(&self) -> SharedOutages {
+        self.saved.clone().unwrap_or_else(|| SharedOutages { saved_at: Some(self.current_at), ..self.list() })
     }
 
-    fn list(&self) -> SharedLapses {
-        let mut open: Vec<_> = self.open.iter().map(|(service, lapse)| (service.clone(), *lapse)).collect();
-        let start = |lapse: &Lapse| Reverse(lapse.emptied_at.unwrap_or(lapse.since));
+    fn list(&self) -> SharedOutages {
+        let mut open: Vec<_> = self.open.iter().map(|(service, outage)| (service.clone(), *outage)).collect();
+        let start = |outage: &ServiceOutage| Reverse(outage.emptied_at.unwrap_or(outage.since));
         open.sort_unstable_by(|one, other| (start(&one.1), &one.0).cmp(&(start(&other.1), &other.0)));
         let mut deleted: Vec<_> =
             self.deleted.iter().map(|(namespace, at)| (namespace.clone(), *at)).collect();
         deleted.sort_unstable();
-        SharedLapses { open, deleted, saved_at: None, followed_since: self.followed_since }
+        SharedOutages { open, deleted, saved_at: None, followed_since: self.followed_since }
     }
 
     /// Returns the services whose grace has ended after `start`, and by `now`.
     pub(super) fn overdue(&self, start: Millis, now: Millis) -> Vec<ServiceKey> {
-        let overdue = self.open.iter().filter(|(_, lapse)| start < lapse.grace_end && lapse.grace_end <= now);
+        let overdue =
+            self.open.iter().filter(|(_, outage)| start < outage.grace_end && outage.grace_end <= now);
         overdue.map(|(service, _)| service.clone()).collect()
     }
 
     /// Follows the row of a service. Its observation may miss a retirement that a deletion follows at once.
     pub(super) fn follow_row(&mut self, service: &ServiceKey, retirement: Option<Retirement>) {
-        let Some(lapse) = self.open.get_mut(service) else { return };
-        lapse.retired_by = retirement.and_then(|retirement| retirement.deadline);
-        if lapse.emptied_at.zip(lapse.retired_by).is_some_and(|(emptied_at, deadline)| emptied_at <= deadline)
+        let Some(outage) = self.open.get_mut(service) else { return };
+        outage.retired_by = retirement.and_then(|retirement| retirement.deadline);
+        if outage
+            .emptied_at
+            .zip(outage.retired_by)
+            .is_some_and(|(emptied_at, deadline)| emptied_at <= deadline)
         {
-            lapse.outcome = Some(LapseOutcome::Retired);
+            outage.outcome = Some(OutageOutcome::Retired);
         }
     }
 
@@ -283,9 +289,9 @@ impl Lapses {
 
     pub(super) fn expire(&mut self, now: Millis) {
         self.deleted.retain(|_, at| now.since(*at) < NAMESPACE_GRACE);
-        self.open.retain(|_, lapse| lapse.emptied_at.is_none_or(|at| now.since(at) < EMPTY_LIFETIME));
+        self.open.retain(|_, outage| outage.emptied_at.is_none_or(|at| now.since(at) < EMPTY_LIFETIME));
         if self.open.len() > MAX_EMPTY_SERVICES {
-            let empty = self.open.iter().filter_map(|(key, lapse)| Some((lapse.emptied_at?, key.clone())));
+            let empty = self.open.iter().filter_map(|(key, outage)| Some((outage.emptied_at?, key.clone())));
             let mut empty: Vec<_> = empty.collect();
             empty.sort_unstable();
             for (_, service) in empty.iter().rev().skip(MAX_EMPTY_SERVICES) {
@@ -296,25 +302,25 @@ impl Lapses {
     }
 
     pub(super) fn shift(&mut self, offset: i64) {
-        self.open.values_mut().for_each(|lapse| lapse.shift(offset));
+        self.open.values_mut().for_each(|outage| outage.shift(offset));
         let times = self.deleted.values_mut().chain([&mut self.followed_since, &mut self.current_at]);
         times.for_each(|time| *time = time.shifted(offset));
     }
 
     pub(super) fn states(&self, now: Millis, is_current: bool) -> ServiceStates {
-        let mut lapses = self.clone();
-        if let Some(saved) = lapses.saved.take() {
-            lapses.adopt(saved);
+        let mut outages = self.clone();
+        if let Some(saved) = outages.saved.take() {
+            outages.adopt(saved);
         }
-        ServiceStates { now, lapses, is_current }
+        ServiceStates { now, outages, is_current }
     }
 }
 
-/// A copy of a member's lapses, from which the states of services are decided.
+/// A copy of a member's outages, from which the states of services are decided.
 #[derive(Debug)]
 pub struct ServiceStates {
     now: Millis,
-    lapses: Lapses,
+    outages: ServiceOutages,
     is_current: bool,
 }
 
@@ -322,7 +328,7 @@ impl ServiceStates {
     /// Returns the state of a service.
     pub fn of(&self, service: &ServiceSnapshot, is_subscribed: bool) -> ServiceState {
         let counts = HealthCounts::of(&service.instances);
-        self.lapses.state(self.now, &service.key, counts, is_subscribed, self.is_current)
+        self.outages.state(self.now, &service.key, counts, is_subscribed, self.is_current)
     }
 
     /// Returns whether this member's data is current. If not, every state is unknown.
@@ -330,19 +336,19 @@ impl ServiceStates {
         self.is_current
     }
 
-    /// Returns the open lapse of a service, unless it may be empty.
-    pub fn lapse(&self, service: &ServiceKey) -> Option<&Lapse> {
-        self.lapses.open.get(service).filter(|lapse| !lapse.is_retired())
+    /// Returns the open outage of a service, unless it may be empty.
+    pub fn outage(&self, service: &ServiceKey) -> Option<&ServiceOutage> {
+        self.outages.open.get(service).filter(|outage| !outage.is_retired())
     }
 
-    /// Returns the services with an open lapse. The registry may have removed them.
-    pub fn lapsed(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.lapses.open.keys()
+    /// Returns the services with an open outage. The registry may have removed them.
+    pub fn in_outage(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.outages.open.keys()
     }
 
-    /// Returns an empty snapshot for a service that the registry has removed, if it has an open lapse.
+    /// Returns an empty snapshot for a service that the registry has removed, if it has an open outage.
     pub fn removed(&self, service: &ServiceKey) -> Option<ServiceSnapshot> {
-        let ephemeral = self.lapse(service)?.is_ephemeral;
+        let ephemeral = self.outage(service)?.is_ephemeral;
         Some(ServiceSnapshot { ephemeral, ..ServiceSnapshot::empty(service.clone(), 0) })
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 const MAX_METADATA_BYTES: usize = 512;
 /// Memory of a loss without its text: entries of two half-full trees, and the headers of its strings.
-const LOSS_BYTES: usize = size_of::<Outage>() + 240;
+const LOSS_BYTES: usize = size_of::<InstanceOutage>() + 240;
 
 /// Identifies an instance within its service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ impl From<&Instance> for InstanceAddress {
 
 /// An instance in service that is unhealthy, or was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outage {
+pub struct InstanceOutage {
     /// Its service.
     pub service: ServiceKey,
     /// The instance.
@@ -54,7 +54,7 @@ pub struct Outage {
     pub is_replaced: bool,
 }
 
-impl Outage {
+impl InstanceOutage {
     /// Describes an unhealthy instance as far as its state tells.
     pub(super) fn new(service: &ServiceKey, instance: &Listed, since: Millis) -> Self {
         let cause = match instance.health() {

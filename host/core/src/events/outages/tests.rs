@@ -22,11 +22,11 @@ fn emptied(has_lost: bool) -> Sighting {
     }
 }
 
-/// Returns the states of the empty service 0 with subscribers and without, unless it has no lapse.
-fn states_at(lapses: &mut Lapses, minutes: u64) -> Option<[ServiceState; 2]> {
+/// Returns the states of the empty service 0 with subscribers and without, unless it has no outage.
+fn states_at(outages: &mut ServiceOutages, minutes: u64) -> Option<[ServiceState; 2]> {
     let now = Millis(minutes * MINUTE);
-    lapses.expire(now);
-    let states = lapses.states(now, true);
+    outages.expire(now);
+    let states = outages.states(now, true);
     let service = states.removed(&key(0))?;
     Some([true, false].map(|is_subscribed| states.of(&service, is_subscribed)))
 }
@@ -34,40 +34,43 @@ fn states_at(lapses: &mut Lapses, minutes: u64) -> Option<[ServiceState; 2]> {
 #[test]
 fn outcome_is_shared_in_the_fields_of_0_8_0() {
     let retirement = Some(Retirement { deadline: None, declared_at: None });
-    let mut lapses = Lapses::default();
-    (0..3).for_each(|number| _ = lapses.follow(Millis(5), &key(number), emptied(number != 0)));
-    lapses.follow(Millis(6), &key(2), Sighting { retirement, is_newly_retired: true, ..emptied(false) });
+    let mut outages = ServiceOutages::default();
+    (0..3).for_each(|number| _ = outages.follow(Millis(5), &key(number), emptied(number != 0)));
+    outages.follow(Millis(6), &key(2), Sighting { retirement, is_newly_retired: true, ..emptied(false) });
     for (number, lost_at, is_excused) in [(0, None, false), (1, Some(5), false), (2, None, true)] {
-        let lapse = lapses.open[&key(number)];
+        let outage = outages.open[&key(number)];
         let old = serde_json::json!({
             "since": 5, "grace_end": 5, "lost_at": lost_at, "emptied_at": 5,
             "is_ephemeral": true, "is_excused": is_excused, "is_reported": false,
         });
-        let sent = serde_json::json!(lapse);
+        let sent = serde_json::json!(outage);
         assert!(old.as_object().unwrap().iter().all(|(field, value)| sent[field] == *value), "{sent}");
-        assert_eq!([old, sent].map(|json| serde_json::from_value::<Lapse>(json).unwrap()), [lapse; 2]);
+        assert_eq!(
+            [old, sent].map(|json| serde_json::from_value::<ServiceOutage>(json).unwrap()),
+            [outage; 2]
+        );
     }
 }
 
 #[test]
-fn deleted_namespace_has_no_lapse_while_its_processes_stop() {
-    let mut lapses = Lapses::default();
-    lapses.follow(Millis(0), &key(0), emptied(true));
-    let mut peer = Lapses::default();
+fn deleted_namespace_has_no_outage_while_its_processes_stop() {
+    let mut outages = ServiceOutages::default();
+    outages.follow(Millis(0), &key(0), emptied(true));
+    let mut peer = ServiceOutages::default();
     peer.delete_namespace(Millis(0), "prod");
-    lapses.adopt(peer.share());
+    outages.adopt(peer.share());
     let failing = HealthCounts { failing: 1, ..HealthCounts::default() };
-    assert_eq!(lapses.state(Millis(0), &key(0), failing, true, true), Idle);
+    assert_eq!(outages.state(Millis(0), &key(0), failing, true, true), Idle);
     for (minutes, expected) in [(9, None), (10, Some([Down; 2]))] {
-        assert_eq!(states_at(&mut lapses, minutes), None);
-        lapses.follow(Millis(minutes * MINUTE), &key(0), emptied(true));
-        assert_eq!(states_at(&mut lapses, minutes), expected);
+        assert_eq!(states_at(&mut outages, minutes), None);
+        outages.follow(Millis(minutes * MINUTE), &key(0), emptied(true));
+        assert_eq!(states_at(&mut outages, minutes), expected);
     }
 }
 
 #[test]
-fn member_that_is_behind_opens_no_lapse_and_takes_those_of_others() {
-    let [mut peer, mut own] = [Lapses::default(), Lapses::default()];
+fn member_that_is_behind_opens_no_outage_and_takes_those_of_others() {
+    let [mut peer, mut own] = [ServiceOutages::default(), ServiceOutages::default()];
     peer.follow(Millis(0), &key(0), emptied(true));
     own.follow(Millis(0), &key(0), Sighting { is_current: false, ..emptied(true) });
     assert_eq!(states_at(&mut own, 1), None);
@@ -78,11 +81,11 @@ fn member_that_is_behind_opens_no_lapse_and_takes_those_of_others() {
 
 #[test]
 fn oldest_empty_services_are_forgotten_first() {
-    let mut lapses = Lapses::default();
+    let mut outages = ServiceOutages::default();
     for number in 0..=MAX_EMPTY_SERVICES {
-        lapses.follow(Millis(number as u64), &key(number), emptied(true));
+        outages.follow(Millis(number as u64), &key(number), emptied(true));
     }
-    assert_eq!((states_at(&mut lapses, 1), lapses.open.len()), (None, MAX_EMPTY_SERVICES));
-    let shared = lapses.share().open;
+    assert_eq!((states_at(&mut outages, 1), outages.open.len()), (None, MAX_EMPTY_SERVICES));
+    let shared = outages.share().open;
     assert_eq!((shared.len(), &shared[0].0), (MAX_SHARED, &key(MAX_EMPTY_SERVICES)));
 }

@@ -8,7 +8,7 @@ pub const OUTAGE_MEMORY: Millis = Millis::from_secs(3_600);
 
 /// How a service came to be empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LapseOutcome {
+pub enum OutageOutcome {
     /// An operator has declared that it may be empty.
     Retired,
     /// It had stopped working before, or its last instance was lost. It last became empty at this time.
@@ -17,9 +17,9 @@ pub enum LapseOutcome {
     Stopped,
 }
 
-/// What `service.down` has said about a lapse.
+/// What `service.down` has said about an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LapseReport {
+pub enum OutageReport {
     /// It was not sent.
     Nothing,
     /// That the service was stopped. A failure to start again is still news.
@@ -30,15 +30,15 @@ pub enum LapseReport {
 
 /// The time in which a service has had no working instance. Times count from the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SharedLapse", into = "SharedLapse")]
-pub struct Lapse {
+#[serde(from = "SharedOutage", into = "SharedOutage")]
+pub struct ServiceOutage {
     /// Its start. For a service that starts from nothing, that is the end of its first grace, unless it is
     /// down sooner.
     pub since: Millis,
-    /// Until then, instances that have yet to pass are not an outage by themselves.
+    /// Until then, instances that have yet to pass do not make the service down.
     pub grace_end: Millis,
     /// `None` until the service has been empty. It outlasts the arrival of instances that do not work.
-    pub outcome: Option<LapseOutcome>,
+    pub outcome: Option<OutageOutcome>,
     /// Since when its present instances have made it down, even without subscribers.
     pub down_since: Option<Millis>,
     /// Since when the service has been empty.
@@ -50,32 +50,32 @@ pub struct Lapse {
     /// The kind of the service, which outlasts its removal.
     pub is_ephemeral: bool,
     /// What was reported.
-    pub report: LapseReport,
+    pub report: OutageReport,
 }
 
-impl Lapse {
+impl ServiceOutage {
     /// Returns whether the service is empty, and may be so.
     pub fn is_retired(&self) -> bool {
-        self.emptied_at.is_some() && self.outcome == Some(LapseOutcome::Retired)
+        self.emptied_at.is_some() && self.outcome == Some(OutageOutcome::Retired)
     }
 
     /// Returns whether its outcome makes the service down.
-    pub(super) fn is_outage(&self, now: Millis, is_subscribed: bool) -> bool {
+    pub(super) fn is_down(&self, now: Millis, is_subscribed: bool) -> bool {
         match self.outcome {
-            Some(LapseOutcome::Failed(at)) => is_subscribed || now.since(at) < OUTAGE_MEMORY,
+            Some(OutageOutcome::Failed(at)) => is_subscribed || now.since(at) < OUTAGE_MEMORY,
             // Applications stay subscribed until they end, also to a service that is no longer needed.
-            Some(LapseOutcome::Stopped) => {
+            Some(OutageOutcome::Stopped) => {
                 is_subscribed && (self.since..self.since + OUTAGE_MEMORY).contains(&now)
             }
-            Some(LapseOutcome::Retired) | None => false,
+            Some(OutageOutcome::Retired) | None => false,
         }
     }
 
-    /// Returns what follows from two members' records of a lapse: the earlier one, and any failure.
+    /// Returns what follows from two members' records of an outage: the earlier one, and any failure.
     pub(crate) fn merged(self, other: Self) -> Self {
         let (earlier, later) = if other.since < self.since { (other, self) } else { (self, other) };
         let outcome = match (earlier.outcome, later.outcome) {
-            (Some(LapseOutcome::Stopped), failed @ Some(LapseOutcome::Failed(_))) => failed,
+            (Some(OutageOutcome::Stopped), failed @ Some(OutageOutcome::Failed(_))) => failed,
             (outcome, _) => outcome,
         };
         Self { outcome, report: self.report.max(other.report), ..earlier }
@@ -84,7 +84,7 @@ impl Lapse {
     /// Moves its times by `offset` milliseconds.
     pub(crate) fn shift(&mut self, offset: i64) {
         let failed_at = match &mut self.outcome {
-            Some(LapseOutcome::Failed(at)) => Some(at),
+            Some(OutageOutcome::Failed(at)) => Some(at),
             _ => None,
         };
         let optional = [&mut self.down_since, &mut self.emptied_at, &mut self.retired_by];
@@ -95,9 +95,9 @@ impl Lapse {
     }
 }
 
-/// A lapse as members exchange it.
+/// An outage as members exchange it.
 #[derive(Serialize, Deserialize)]
-struct SharedLapse {
+struct SharedOutage {
     since: Millis,
     grace_end: Millis,
     lost_at: Option<Millis>,
@@ -115,37 +115,37 @@ struct SharedLapse {
     is_reported_as_stop: bool,
 }
 
-impl From<Lapse> for SharedLapse {
-    fn from(lapse: Lapse) -> Self {
+impl From<ServiceOutage> for SharedOutage {
+    fn from(outage: ServiceOutage) -> Self {
         Self {
-            since: lapse.since,
-            grace_end: lapse.grace_end,
-            lost_at: match lapse.outcome {
-                Some(LapseOutcome::Failed(at)) => Some(at),
+            since: outage.since,
+            grace_end: outage.grace_end,
+            lost_at: match outage.outcome {
+                Some(OutageOutcome::Failed(at)) => Some(at),
                 _ => None,
             },
-            down_since: lapse.down_since,
-            emptied_at: lapse.emptied_at,
-            is_ephemeral: lapse.is_ephemeral,
-            is_excused: lapse.outcome == Some(LapseOutcome::Retired),
-            is_reported: lapse.report != LapseReport::Nothing,
-            was_stopped: lapse.outcome == Some(LapseOutcome::Stopped),
-            has_arrival: lapse.has_arrival,
-            is_reported_as_stop: lapse.report == LapseReport::Stop,
+            down_since: outage.down_since,
+            emptied_at: outage.emptied_at,
+            is_ephemeral: outage.is_ephemeral,
+            is_excused: outage.outcome == Some(OutageOutcome::Retired),
+            is_reported: outage.report != OutageReport::Nothing,
+            was_stopped: outage.outcome == Some(OutageOutcome::Stopped),
+            has_arrival: outage.has_arrival,
+            is_reported_as_stop: outage.report == OutageReport::Stop,
         }
     }
 }
 
-impl From<SharedLapse> for Lapse {
-    fn from(shared: SharedLapse) -> Self {
+impl From<SharedOutage> for ServiceOutage {
+    fn from(shared: SharedOutage) -> Self {
         let was_stopped = shared.was_stopped || shared.emptied_at.is_some();
         Self {
             since: shared.since,
             grace_end: shared.grace_end,
             outcome: match shared.lost_at {
-                _ if shared.is_excused => Some(LapseOutcome::Retired),
-                Some(at) => Some(LapseOutcome::Failed(at)),
-                None => was_stopped.then_some(LapseOutcome::Stopped),
+                _ if shared.is_excused => Some(OutageOutcome::Retired),
+                Some(at) => Some(OutageOutcome::Failed(at)),
+                None => was_stopped.then_some(OutageOutcome::Stopped),
             },
             down_since: shared.down_since,
             emptied_at: shared.emptied_at,
@@ -153,9 +153,9 @@ impl From<SharedLapse> for Lapse {
             has_arrival: shared.has_arrival,
             is_ephemeral: shared.is_ephemeral,
             report: match (shared.is_reported, shared.is_reported_as_stop) {
-                (false, _) => LapseReport::Nothing,
-                (true, true) => LapseReport::Stop,
-                (true, false) => LapseReport::Failure,
+                (false, _) => OutageReport::Nothing,
+                (true, true) => OutageReport::Stop,
+                (true, false) => OutageReport::Failure,
             },
         }
     }
