@@ -189,7 +189,7 @@ impl CheckProgress {
             health: InstanceHealth::Unknown,
             check_state: instance.check_state(),
             held_back,
-            unverified: listed == Some(Health::Blind) && instance.check.awaits_readiness(),
+            unverified: listed == Some(Health::Unchecked) && instance.check.awaits_readiness(),
             standby: health == Health::Standby,
             unready: listed == Some(Health::Starting { has_failed: true }),
             concerns,

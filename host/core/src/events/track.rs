@@ -35,7 +35,7 @@ impl HealthState {
         match instance.health() {
             Health::Standby => Self::Unknown,
             Health::ReportedDown | Health::Failing => Self::Unhealthy,
-            Health::Blind | Health::Starting { .. } | Health::Pending | Health::Working => Self::Healthy,
+            Health::Unchecked | Health::Starting { .. } | Health::Pending | Health::Working => Self::Healthy,
         }
     }
 

@@ -18,7 +18,7 @@ pub enum Health {
     /// A failure of its check is committed.
     Failing,
     /// Its check has given no verdict for 30 s.
-    Blind,
+    Unchecked,
     /// It is a newcomer under `--readiness`.
     Starting {
         /// Whether it has failed a probe of its current check.
@@ -38,7 +38,7 @@ impl Health {
 
     /// Returns whether it has been admitted to service, and is not known to fail.
     pub const fn is_presumed_working(self) -> bool {
-        matches!(self, Self::Blind | Self::Pending | Self::Working)
+        matches!(self, Self::Unchecked | Self::Pending | Self::Working)
     }
 
     /// Returns whether clients call it healthy.
@@ -187,7 +187,7 @@ impl Findings {
                 Health::Failing
             }
         } else if check.lacks_verdicts() {
-            Health::Blind
+            Health::Unchecked
         } else if check.awaits_readiness() {
             Health::Starting { has_failed: check.is_known_unready() }
         } else if check.revision().is_some() && !check.has_fresh_pass() {

@@ -17,8 +17,8 @@ pub struct HealthCounts {
     pub pending: u32,
     /// [`Health::Starting`].
     pub starting: u32,
-    /// [`Health::Blind`].
-    pub blind: u32,
+    /// [`Health::Unchecked`].
+    pub unchecked: u32,
     /// [`Health::Failing`] and [`Health::ReportedDown`].
     pub failing: u32,
     /// [`Health::Standby`].
@@ -48,7 +48,7 @@ impl HealthCounts {
             Health::Working => &mut self.working,
             Health::Pending => &mut self.pending,
             Health::Starting { .. } => &mut self.starting,
-            Health::Blind => &mut self.blind,
+            Health::Unchecked => &mut self.unchecked,
             Health::Failing | Health::ReportedDown => &mut self.failing,
             Health::Standby => &mut self.standby,
         })
@@ -99,7 +99,7 @@ impl ServiceState {
             _ if !is_current => Self::Unknown,
             HealthCounts { failing: 1.., .. } if works => Self::Degraded,
             _ if works => Self::Working,
-            HealthCounts { blind: 1.., .. } => Self::Unknown,
+            HealthCounts { unchecked: 1.., .. } => Self::Unknown,
             HealthCounts { failing: 1.., .. } | HealthCounts { standby: 1.., .. } => Self::Down,
             _ if outage.is_some_and(|outage| outage.is_down(now, is_subscribed)) => Self::Down,
             // The outage follows the instances by a moment, and has yet to record how they ended.

@@ -2,8 +2,8 @@
 
 use crate::world::{Absence, Accident, FaultPlan, InjectedBug, Invariant, World};
 use crate::{
-    CALM, absent, blackouts, blind, broken_link, calm, deploying, deploying_with_restarts, failing_over,
-    lossy, with_sites,
+    CALM, absent, blackouts, broken_link, calm, deploying, deploying_with_restarts, failing_over, lossy,
+    with_sites, without_routes,
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -26,7 +26,7 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::HeartbeatsPreventExpiry => (&[B::IgnoresMembers], calm),
         I::HealthMatchesTarget => (&[B::DropsHealthTransitions], calm),
         I::PluginFaultsKeepHealth => (&[B::CountsPluginFaults], calm),
-        I::OneFailingProberIsOverruled => (&[B::IgnoresOpinions], blind),
+        I::OneFailingProberIsOverruled => (&[B::IgnoresOpinions], without_routes),
         I::Termination => (&[B::BusyLoops], calm),
         I::BeatingInstanceStaysHealthy => (&[B::DropsInquiries], broken_link),
         I::NewestRegistrationIsListed => (&[B::DropsAnUpdate], failing_over),

@@ -55,7 +55,7 @@ const CALM: FaultPlan = FaultPlan {
     blackouts: false,
     sdks: false,
     skew: 60,
-    blind: false,
+    lacks_routes: false,
     deployments: None,
     sites: false,
     injected_bug: None,
@@ -104,8 +104,8 @@ fn failing_over(seed: u64) -> FaultPlan {
     }
 }
 
-fn blind(seed: u64) -> FaultPlan {
-    FaultPlan { nodes: 3 + seed as usize % 3, blind: true, ..CALM }
+fn without_routes(seed: u64) -> FaultPlan {
+    FaultPlan { nodes: 3 + seed as usize % 3, lacks_routes: true, ..CALM }
 }
 
 fn accident(seed: u64) -> Option<Accident> {
@@ -113,7 +113,7 @@ fn accident(seed: u64) -> Option<Accident> {
 }
 
 fn deploying(seed: u64) -> FaultPlan {
-    let faults = [lossy, partitioned, everything, broken_link, blind][seed as usize % 5];
+    let faults = [lossy, partitioned, everything, broken_link, without_routes][seed as usize % 5];
     FaultPlan { deployments: accident(seed), ..faults(seed / 15) }
 }
 
@@ -160,7 +160,7 @@ fn clock_skew_of_twenty_seconds_is_tolerated() {
 
 #[test]
 fn node_that_reaches_no_target_is_overruled() {
-    run_seeds("blind", blind);
+    run_seeds("without_routes", without_routes);
 }
 
 #[test]

@@ -149,7 +149,7 @@ impl ServiceOutages {
         let outcome = counts.is_empty().then(|| seen.outcome(emptied_at, known));
         let is_retired = outcome == Some(OutageOutcome::Retired);
         let has_emptied = had_instances && counts.is_empty() && !is_retired;
-        let lacks_working = !counts.is_empty() && counts.pending == 0 && counts.blind == 0;
+        let lacks_working = !counts.is_empty() && counts.pending == 0 && counts.unchecked == 0;
         if (has_emptied || lacks_working) && seen.is_current && !self.is_deleted(service) {
             let since = if had_instances { now } else { now + STARTUP_PERIOD };
             let outage = ServiceOutage {

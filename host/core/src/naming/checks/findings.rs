@@ -87,8 +87,8 @@ impl HealthChecks {
             return;
         };
         let record = &subject.instance.check;
-        let is_blind = if record.awaits_readiness() { !record.is_known_unready() } else { gap.count > 0 };
-        if is_blind && !record.is_unverified {
+        let is_unchecked = if record.awaits_readiness() { !record.is_known_unready() } else { gap.count > 0 };
+        if is_unchecked && !record.is_unverified {
             self.report(id, subject, Finding::NoVerdict);
         }
     }

@@ -420,8 +420,8 @@ impl Evidence {
             }
             Health::ReportedDown | Health::Standby | Health::Failing => Self::Regressed,
             Health::Starting { .. } => Self::None,
-            Health::Blind | Health::Pending if instance.check.is_newcomer() => Self::None,
-            Health::Blind | Health::Pending => Self::Assumed,
+            Health::Unchecked | Health::Pending if instance.check.is_newcomer() => Self::None,
+            Health::Unchecked | Health::Pending => Self::Assumed,
             Health::Working => Self::Confirmed,
         }
     }

@@ -38,7 +38,7 @@ fn keeps_callers(instance: &Listed) -> bool {
         failed.any(|revision| check.passed.iter().any(|passed| passed == revision))
     };
     match instance.health() {
-        Health::Working | Health::Blind => true,
+        Health::Working | Health::Unchecked => true,
         Health::Pending => !check.is_newcomer(),
         Health::Failing => !check.is_newcomer() && !fails_a_passed_check(),
         Health::Starting { .. } | Health::Standby | Health::ReportedDown => false,

@@ -85,7 +85,8 @@ impl ServiceSnapshot {
         let if_any = |count: usize| (count > 0).then_some(count);
         let is_healthy = |one: &DecidedInstance<'_>| one.instance.healthy && !one.is_unready();
         let unverified = enabled().filter(|one| {
-            (one.health, one.calls) == (Health::Blind, Calls::Served) && one.instance.check.awaits_readiness()
+            (one.health, one.calls) == (Health::Unchecked, Calls::Served)
+                && one.instance.check.awaits_readiness()
         });
         let in_service = || enabled().filter(|one| one.instance.is_in_service());
         let status = match state {

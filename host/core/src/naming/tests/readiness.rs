@@ -462,13 +462,13 @@ fn probe_of_an_earlier_registration_is_no_pass_and_states_cause_no_push() {
 
 #[test]
 fn newcomer_without_any_verdict_is_listed_but_replaces_nothing() {
-    let blind = |port| if port >= 3 { Outcome::Inconclusive } else { Outcome::Passed };
+    let unchecked = |port| if port >= 3 { Outcome::Inconclusive } else { Outcome::Passed };
     let mut node = node(readiness("HTTP"));
     node.publish(4, vec![at(4)]);
     node.run_failing(&[4]);
     node.publish(3, vec![at(3)]);
-    assert_eq!(node.run_probes(29_000, blind), [[1, 2]]);
-    assert_eq!(node.run_probes(9_000, blind), [vec![1, 2], vec![1, 2, 3]]);
+    assert_eq!(node.run_probes(29_000, unchecked), [[1, 2]]);
+    assert_eq!(node.run_probes(9_000, unchecked), [vec![1, 2], vec![1, 2, 3]]);
     assert_eq!((node.state(3), node.may_drain(&[1, 2])), (Pending, false));
     let summary = node.published[&web()].summary(Protection::Nacos, ServiceState::Working);
     assert_eq!((summary.pending, summary.held_back, summary.unverified), (Some(2), Some(1), Some(1)));

@@ -134,7 +134,7 @@ fn change_of_copies_is_pushed_only_during_a_fallback() {
 }
 
 #[test]
-fn wrong_or_blind_check_moves_no_caller() {
+fn wrong_or_unchecked_check_moves_no_caller() {
     for first in [None, Some(check("HTTP"))] {
         let mut node = node_with(first.clone());
         node.bind(namespace(), Some(check("TCP")));

@@ -31,7 +31,7 @@ pub(crate) enum Exemption {
     ChangedBinding,
     /// A member that reaches no target carries a failure over from a wrong check to the right one. It ends when
     /// the others have outvoted it.
-    BlindMember,
+    MemberWithoutRoutes,
 }
 
 impl Exemption {
@@ -47,7 +47,7 @@ impl Exemption {
             Self::SlowerClock => "a slower clock",
             Self::ReusedAddress => "a reused address",
             Self::ChangedBinding => "a changed binding",
-            Self::BlindMember => "a member that reaches no instance",
+            Self::MemberWithoutRoutes => "a member that reaches no instance",
         }
     }
 }

@@ -90,7 +90,7 @@ impl World {
             }
             if process.is_in_service && process.works.contains(&self.now) && instance.enabled {
                 check(Invariant::RestartHoldsNothingBack, !list.is_held_back(instance));
-                let cases = [(Exemption::BlindMember, self.may_carry_failure_over())];
+                let cases = [(Exemption::MemberWithoutRoutes, self.may_carry_failure_over())];
                 let is_called = called.contains(&instance.port);
                 self.assert_unless_exempt(Invariant::WrongCheckHidesNothing, is_called, &cases, detail);
             }
@@ -101,11 +101,11 @@ impl World {
         }
     }
 
-    /// Returns whether the check has changed so recently that a blind member may not have been outvoted yet.
+    /// Returns whether the check has changed so recently that a member without routes may not have been outvoted yet.
     fn may_carry_failure_over(&self) -> bool {
         let changed_at = self.fleet.binding_changed_at;
-        let was_blind = self.plan.blind && changed_at < FAULT_PERIOD;
-        was_blind && self.fleet.bindings.len() > 1 && self.now < changed_at + RECOVERS_WITHIN
+        let lacked_routes = self.plan.lacks_routes && changed_at < FAULT_PERIOD;
+        lacked_routes && self.fleet.bindings.len() > 1 && self.now < changed_at + RECOVERS_WITHIN
     }
 
     /// Passes a list to the observer of a node. With its first one, it takes the outages of the others.

@@ -79,7 +79,7 @@ impl Invariant {
                 &[LostMessages, BrokenLink, WriteLostInACrash, SavedLists, LongAbsence]
             }
             Self::NewcomerIsHeldBack => &[ReusedAddress, ChangedBinding],
-            Self::WrongCheckHidesNothing => &[LostMessages, BrokenLink, BlindMember],
+            Self::WrongCheckHidesNothing => &[LostMessages, BrokenLink, MemberWithoutRoutes],
             Self::MembersAgreeOnStates => &[LostMessages, BrokenLink, SavedLists],
             Self::DrainLeavesAWorkingInstance | Self::DrainEndsWithItsAddress => &[LostMessages, BrokenLink],
             Self::SubscriberHoldsCurrentList => &[RestartHold, SlowerClock],

@@ -67,7 +67,7 @@ pub(crate) struct FaultPlan {
     /// Maximum clock skew, in milliseconds.
     pub(crate) skew: u64,
     /// Every probe of the first node fails.
-    pub(crate) blind: bool,
+    pub(crate) lacks_routes: bool,
     /// A service under a check binding is deployed again and again.
     pub(crate) deployments: Option<Accident>,
     /// Another site has that service too.

@@ -157,8 +157,8 @@ impl World {
         if self.has_databases() {
             return self.verdict_of(self.databases.servers[&job.target.port]).outcome;
         }
-        let blind = self.plan.blind && self.is_fault_period() && node == 0;
-        if address.starts_with(FLEET_IP) && !blind {
+        let lacks_routes = self.plan.lacks_routes && self.is_fault_period() && node == 0;
+        if address.starts_with(FLEET_IP) && !lacks_routes {
             return self.probe_process(job);
         }
         let has_plugin_fault = address == at_port(0) && self.up_to(2) > 0;
@@ -167,7 +167,7 @@ impl World {
             return if counts_as_failure { Outcome::Failed } else { Outcome::Inconclusive };
         }
         let up = self.targets.get(address).is_some_and(|target| target.up);
-        if up && !blind { Outcome::Passed } else { Outcome::Failed }
+        if up && !lacks_routes { Outcome::Passed } else { Outcome::Failed }
     }
 
     pub(super) fn probed(&mut self, node: usize, id: TargetId, outcome: Outcome) {
@@ -199,7 +199,7 @@ impl World {
             if self.targets.get(&instance.address()).filter(steady).is_none() {
                 continue;
             }
-            let invariant = if self.plan.blind && instance.port != 0 {
+            let invariant = if self.plan.lacks_routes && instance.port != 0 {
                 Invariant::OneFailingProberIsOverruled
             } else {
                 Invariant::PluginFaultsKeepHealth
