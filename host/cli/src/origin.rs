@@ -19,7 +19,7 @@ pub(crate) fn describe(origin: Option<&InstanceOrigin>) -> String {
     let mut text = String::from(match origin.map(|origin| origin.kind) {
         Some(OriginKind::Registered) => "registered",
         Some(OriginKind::Retained) => "retained",
-        Some(OriginKind::Copied) => "copied",
+        Some(OriginKind::Imported) => "copied",
         Some(OriginKind::Unknown) | None => "unknown",
     });
     text.extend(source(origin).map(|source| format!(" from {source}")));
@@ -48,7 +48,7 @@ mod tests {
         for (kind, source, remaining_millis, expected) in [
             (OriginKind::Registered, None, None, "registered"),
             (OriginKind::Retained, None, Some(42_000), "retained, 42.0 s left"),
-            (OriginKind::Copied, Some("Nacos".into()), Some(3_000_000), "copied from Nacos, 50 min left"),
+            (OriginKind::Imported, Some("Nacos".into()), Some(3_000_000), "copied from Nacos, 50 min left"),
         ] {
             assert_eq!(describe(Some(&InstanceOrigin { kind, source, remaining_millis })), expected);
         }

@@ -64,7 +64,7 @@ pub(super) async fn read_copied(
         state => state?,
     };
     let is_copied =
-        |one: &InstanceState| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Copied);
+        |one: &InstanceState| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Imported);
     let original = |one: InstanceState| {
         let InstanceValues { weight, enabled, metadata } = one.registered.unwrap_or(one.values);
         Instance {

@@ -97,7 +97,7 @@ impl EncodedLists {
         let found = apply_selection(snapshot.select(query), indices);
         let default_count =
             snapshot.instances.iter().filter(|item| item.enabled || !query.enabled_only).count();
-        let is_own = !snapshot.has_site_copies();
+        let is_own = !snapshot.has_site_instances();
         if may_share_default(indices, keys) && is_own && found.instances.len() == default_count {
             return self.default_list(snapshot, query);
         }
@@ -133,7 +133,7 @@ pub(crate) fn apply_selection(found: QueryResult, indices: &InstanceIndices) -> 
 impl ListVariants {
     fn new(snapshot: &ServiceSnapshot) -> Self {
         let mut clusters: Vec<ArcStr> = Vec::new();
-        for instance in snapshot.instances.iter().chain(snapshot.site_copies().map(|copy| copy.instance)) {
+        for instance in snapshot.instances.iter().chain(snapshot.site_instances().map(|copy| copy.instance)) {
             if !clusters.contains(&instance.cluster) {
                 if clusters.len() == MAX_CLUSTERS {
                     return Self { clusters: None, lists: Default::default() };

@@ -1,4 +1,4 @@
-//! The saved copies of a site: its last listing, in a file whose time is that of the last confirmation.
+//! The saved instances of a site: its last listing, in a file whose time is that of the last confirmation.
 
 use crate::listing;
 use muster_base::atomic_file::{self, AtomicFile, Fsync};
@@ -22,7 +22,7 @@ impl SiteFile {
         Self(directory.join(site).with_extension(EXTENSION))
     }
 
-    /// Returns the copies that are within `scope`, and the date of their last confirmation.
+    /// Returns the site instances that are within `scope`, and the date of their last confirmation.
     pub(crate) fn load(&self, scope: &Scope) -> io::Result<Option<(Listing, Millis)>> {
         let bytes = match fs::read(&self.0) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -33,7 +33,7 @@ impl SiteFile {
         Ok(Some((decoded.listing, Millis::from_secs(modified.as_secs()))))
     }
 
-    /// Replaces the copies, if `listing` is given, and the date of their last confirmation.
+    /// Replaces the site instances, if `listing` is given, and the date of their last confirmation.
     pub(crate) fn save(&self, listing: Option<&Listing>, confirmed: Millis) -> io::Result<()> {
         let date = UNIX_EPOCH + Duration::from_millis(confirmed.0);
         let Some(listing) = listing else {

@@ -1,7 +1,7 @@
 //! Reads the instances of other sites, to which callers fall back.
 //!
-//! Every member reads by itself, with one task for each site, and saves the copies in its data directory.
-//! Nothing waits for another site: neither a start, nor a reload, nor a request.
+//! Every member reads by itself, with one task for each site, and saves the site instances in its data
+//! directory. Nothing waits for another site: neither a start, nor a reload, nor a request.
 
 mod file;
 pub mod listing;
@@ -27,11 +27,11 @@ use tokio::sync::watch;
 /// What the readers need from the node.
 #[derive(Clone)]
 pub struct SiteContext {
-    /// Gets the copies.
+    /// Gets the site instances.
     pub naming: NamingHandle,
     /// Has the tokens.
     pub secrets: SecretStore,
-    /// The directory of the saved copies. It is created when a site needs it.
+    /// The directory of the saved instances. It is created when a site needs it.
     pub directory: PathBuf,
     /// Runs the readers.
     pub tasks: Tasks,
@@ -65,7 +65,7 @@ impl std::fmt::Debug for SiteContext {
 }
 
 impl Sites {
-    /// Lists the saved copies of `settings`, and starts to read those sites.
+    /// Lists the saved instances of `settings`, and starts to read those sites.
     pub async fn start(context: SiteContext, settings: &[SiteSettings]) -> Self {
         let sites = Self { context: Arc::new(context), readers: Arc::default() };
         file::remove_others(&sites.context.directory, settings);
@@ -85,7 +85,7 @@ impl Sites {
         reader
     }
 
-    /// Follows a reload. A changed site keeps its copies until its next listing, and a removed one loses
+    /// Follows a reload. A changed site keeps its instances until its next listing, and a removed one loses
     /// them.
     pub fn reload(&self, settings: &[SiteSettings]) {
         let mut added: BTreeMap<_, _> = settings.iter().map(|site| (site.name.as_str(), site)).collect();

@@ -1,9 +1,9 @@
-//! Decodes a listing, in memory that is bounded by its size and the limit of copies.
+//! Decodes a listing, in memory that is bounded by its size and the limit of site instances.
 
 use muster_api::sites::{ServingInstance, ServingList, ServingService};
 use muster_core::naming::ParamLimits;
 use muster_core::scope::Scope;
-use muster_core::sites::{Listing, MAX_COPIES, TooManyCopies};
+use muster_core::sites::{Listing, MAX_SITE_INSTANCES, TooManySiteInstances};
 use muster_core::{Instance, ServiceKey, validate};
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
@@ -38,7 +38,7 @@ pub enum DecodeError {
     Foreign,
     /// It has too many entries.
     #[error(transparent)]
-    TooMany(#[from] TooManyCopies),
+    TooMany(#[from] TooManySiteInstances),
 }
 
 #[derive(Deserialize)]
@@ -46,7 +46,7 @@ struct Envelope<T> {
     data: T,
 }
 
-/// The undecoded items of an array, or `None` if there are more than [`MAX_COPIES`].
+/// The undecoded items of an array, or `None` if there are more than [`MAX_SITE_INSTANCES`].
 struct Entries<'a>(Option<Vec<&'a RawValue>>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Entries<'a> {
@@ -63,7 +63,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Entries<'a> {
             fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self::Value, A::Error> {
                 let mut all = Vec::new();
                 while let Some(item) = items.next_element()? {
-                    if all.len() == MAX_COPIES {
+                    if all.len() == MAX_SITE_INSTANCES {
                         while items.next_element::<IgnoredAny>()?.is_some() {}
                         return Ok(Entries(None));
                     }
@@ -108,20 +108,20 @@ pub fn decode(body: &[u8], scope: &Scope) -> Result<Decoded, DecodeError> {
     let mut listing = Listing::new(list.delta, list.complete);
     let mut copies = 0;
     let mut skipped = 0;
-    for entry in list.services.0.ok_or(TooManyCopies)? {
+    for entry in list.services.0.ok_or(TooManySiteInstances)? {
         let Ok(service) = serde_json::from_str::<ServingService<Entries<'_>>>(entry.get()) else {
             skipped += 1;
             continue;
         };
-        let entries = service.instances.0.ok_or(TooManyCopies)?;
+        let entries = service.instances.0.ok_or(TooManySiteInstances)?;
         let key = ServiceKey::new(&service.namespace_id, &service.group_name, &service.service_name);
         if key.name().is_empty() || limits.check_service(&key).is_err() || !scope.covers_service(&key) {
             skipped += entries.len().max(1);
             continue;
         }
         copies += entries.len();
-        if copies > MAX_COPIES {
-            return Err(TooManyCopies.into());
+        if copies > MAX_SITE_INSTANCES {
+            return Err(TooManySiteInstances.into());
         }
         let instances: Vec<_> = entries.iter().filter_map(|entry| instance(entry, limits)).collect();
         skipped += entries.len() - instances.len();
@@ -130,7 +130,7 @@ pub fn decode(body: &[u8], scope: &Scope) -> Result<Decoded, DecodeError> {
     Ok(Decoded { listing, skipped, cluster_id: list.cluster_id, cursor: (run, list.revision) })
 }
 
-/// Encodes copies in the form that [`decode`] reads.
+/// Encodes site instances in the form that [`decode`] reads.
 ///
 /// # Errors
 /// Fails if `writer` does.
@@ -191,13 +191,13 @@ mod tests {
     #[test]
     fn response_that_is_no_listing_names_the_cause() {
         let whole = response(json!([service("a", &[at("127.0.0.1", 1.0)])]));
-        let too_many = response(json!([service("a", &vec![json!(0); MAX_COPIES + 1])]));
+        let too_many = response(json!([service("a", &vec![json!(0); MAX_SITE_INSTANCES + 1])]));
         for (body, expected) in [
             (&whole[..whole.len() - 9], DecodeError::Truncated),
             (b"<html>", DecodeError::Foreign),
             (b"", DecodeError::Foreign),
             (br#"{"code":0,"data":[]}"#, DecodeError::Foreign),
-            (&too_many, TooManyCopies.into()),
+            (&too_many, TooManySiteInstances.into()),
         ] {
             assert_eq!(decode(body, &Scope::default()).unwrap_err(), expected);
         }

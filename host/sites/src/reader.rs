@@ -1,4 +1,4 @@
-//! The task that keeps the copies of one site up to date.
+//! The task that keeps the instances of one site up to date.
 
 use crate::SiteContext;
 use crate::file::SiteFile;
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Interval of whole listings, which repair whatever a delta may have missed.
 const WHOLE_INTERVAL: Millis = Millis::from_secs(60);
-/// Minimum time between two writes of changed copies.
+/// Minimum time between two writes of changed site instances.
 const SAVE_INTERVAL: Millis = Millis::from_secs(5);
 /// Time after which a confirmation is saved even without a change.
 const CONFIRMATION_INTERVAL: Millis = Millis::from_secs(60);
@@ -47,7 +47,7 @@ pub(crate) struct Reader {
     site: Site,
     state: Arc<Mutex<ReaderState>>,
     file: SiteFile,
-    /// Whether the file lacks a change of the copies.
+    /// Whether the file lacks a change of the site instances.
     is_unsaved: bool,
     /// When the last write began.
     saved_at: Millis,
@@ -82,7 +82,7 @@ impl Reader {
         self.state.clone()
     }
 
-    /// Lists the saved copies, unless they are too old.
+    /// Lists the saved instances, unless they are too old.
     pub(crate) async fn restore(&mut self, settings: &SiteSettings) {
         let file = self.file.clone();
         let scope = settings.scope.clone();
@@ -124,7 +124,8 @@ impl Reader {
         }
     }
 
-    /// Reads the site until the settings change. That cancels a request, but never an update of the copies.
+    /// Reads the site until the settings change. That cancels a request, but never an update of the site
+    /// instances.
     async fn read_until(
         &mut self,
         settings: SiteSettings,
@@ -215,7 +216,7 @@ impl Reader {
         state.since = self.site.confirmed_at().unwrap_or(state.since);
     }
 
-    /// Follows the age of the copies, and saves them when that is due.
+    /// Follows the age of the site instances, and saves them when that is due.
     async fn maintain(&mut self) {
         let clock = self.context.clock.clone();
         let now = clock.now();

@@ -8,7 +8,7 @@ use muster_api::Route;
 use muster_api::sites::ListServing;
 use muster_base::secret::Secret;
 use muster_client::{Body, CertificateError, Client, Tls};
-use muster_core::sites::{MAX_LISTING_BYTES, TooManyCopies};
+use muster_core::sites::{MAX_LISTING_BYTES, TooManySiteInstances};
 use muster_settings::SiteSettings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use serde::Deserialize;
@@ -59,9 +59,9 @@ pub enum ReadError {
     /// The body is no listing.
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    /// The copies would exceed a limit.
+    /// The site instances would exceed a limit.
     #[error(transparent)]
-    TooMany(#[from] TooManyCopies),
+    TooMany(#[from] TooManySiteInstances),
     /// The URL leads back here.
     #[error("it is this cluster; a site must name the members of another one")]
     ThisCluster,

@@ -49,7 +49,7 @@ pub(super) fn without_copies<'a>(
 ) -> (Vec<&'a InstanceState>, usize) {
     let instances = state.instances.iter().filter(|one| one.cluster_name == cluster);
     let (copies, own): (Vec<_>, Vec<_>) = instances
-        .partition(|one| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Copied));
+        .partition(|one| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Imported));
     (own, copies.len())
 }
 

@@ -31,26 +31,26 @@ pub struct LivenessInquiry {
     pub silent: Vec<(PublicationKey, Millis)>,
 }
 
-/// Registration state of the provider behind a seed, which is an instance of another registry.
+/// Registration state of the provider behind an instance that is imported from another registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProviderLocation {
     /// With the other registry.
     Remote,
-    /// Here. The seed is a leftover, and is hidden.
+    /// Here. The imported instance is a leftover, and is hidden.
     Moved,
-    /// With both. The seed shows when the registration here ends.
+    /// With both. The imported instance shows when the registration here ends.
     Shared,
     /// With neither: its connection has ended, and it may be on its way to the other registry.
     Departed,
     /// With neither: it has left the other registry, and may be restarting.
-    /// The seed is hidden, and only kept for its operators' values.
+    /// The imported instance is hidden, and only kept for its operators' values.
     Expired,
 }
 
-/// A seed, as one member passes it to another.
+/// An imported instance, as one member passes it to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SeedRecord {
+pub struct ImportedRecord {
     /// The instance.
     pub instance: Arc<Instance>,
     /// Time until it expires.
@@ -73,22 +73,23 @@ pub struct SeedRecord {
     pub age: Millis,
 }
 
-/// The seeds of a service.
+/// The imported instances of a service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SeededRecords {
+pub struct ImportedService {
     /// The service.
     pub service: ServiceKey,
-    /// All its seeds.
-    pub seeds: Vec<SeedRecord>,
+    /// All its imported instances.
+    #[serde(rename = "seeds")]
+    pub imported: Vec<ImportedRecord>,
     /// The remaining time and the grace period of a two-way link.
     pub link: Option<(Millis, Millis)>,
 }
 
-/// A page of all seeds, in the order of their services.
+/// A page of all imported instances, in the order of their services.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SeedPage {
+pub struct ImportedPage {
     /// At least one service.
-    pub services: Vec<SeededRecords>,
+    pub services: Vec<ImportedService>,
     /// Whether further services follow.
     pub has_more: bool,
 }
@@ -136,9 +137,10 @@ pub struct LoadPage {
     /// The time since the sender had all data, if it may have missed writes since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<Millis>,
-    /// The seeds, which follow the last record.
+    /// The imported instances, which follow the last record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub seeds: Option<SeedPage>,
+    #[serde(rename = "seeds")]
+    pub imported: Option<ImportedPage>,
     /// Whether the next page follows without a request.
     #[serde(default)]
     pub is_followed: bool,
@@ -218,9 +220,10 @@ pub enum DistroMessage {
     Load {
         /// The last key received.
         after: Option<PublicationKey>,
-        /// The last service whose seeds were received. All records have been received then.
+        /// The last service whose imported instances were received. All records have been received then.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        seeds_after: Option<ServiceKey>,
+        #[serde(rename = "seeds_after")]
+        imported_after: Option<ServiceKey>,
         /// Number of further pages to send without a request. Older members send none.
         #[serde(default)]
         read_ahead: u8,
@@ -240,9 +243,9 @@ pub enum DistroMessage {
 }
 
 impl DistroMessage {
-    /// Returns a request for records and seeds.
-    pub fn load(after: Option<PublicationKey>, seeds_after: Option<ServiceKey>, read_ahead: u8) -> Self {
-        Self::Load { after, seeds_after, read_ahead, last_known: None }
+    /// Returns a request for records and imported instances.
+    pub fn load(after: Option<PublicationKey>, imported_after: Option<ServiceKey>, read_ahead: u8) -> Self {
+        Self::Load { after, imported_after, read_ahead, last_known: None }
     }
 
     /// Returns the sender's clock, which excludes its pauses. The messages of anti-entropy have it, so that

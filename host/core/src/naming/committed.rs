@@ -143,7 +143,7 @@ impl Naming {
         match self.registry.services.get(service) {
             Some(entry) if entry.publications.is_empty() => self.drop_service(service),
             Some(_) => self.mark_changed(service),
-            None if self.registry.site_copies.contains_key(service) => self.mark_changed(service),
+            None if self.registry.site_instances.contains_key(service) => self.mark_changed(service),
             None => {}
         }
     }

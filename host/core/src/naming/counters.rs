@@ -53,6 +53,6 @@ pub struct NamingCounters {
     pub held_services: usize,
     /// Last-known instances that have not registered again.
     pub last_known: usize,
-    /// Those of them that are copied from another registry.
+    /// Those of them that are imported from another registry.
     pub copied: usize,
 }

@@ -42,12 +42,12 @@ pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
 pub use lists::calls::{Calls, DecidedInstance, Decision, Replacements};
-pub use lists::fallback::SiteCopy;
+pub use lists::fallback::SiteInstance;
 pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
 };
-pub use lists::snapshot::{CheckNotes, ServiceSnapshot, SiteCopies};
+pub use lists::snapshot::{CheckNotes, ServiceSnapshot, SiteInstances};
 pub use lists::times::ListTimes;
 pub use options::{NamingOptions, RESTART_HOLD};
 pub use outage::{OUTAGE_MEMORY, OutageOutcome, OutageReport, ServiceOutage};
@@ -61,7 +61,7 @@ pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress};
 pub use reports::registrations::{RegisteredService, Registrations};
 pub use reports::summary::{HealthSummary, ServiceStatus};
 pub use reports::view::{HealthExplanation, PublisherView};
-pub use retention::seeds::{SeedError, SeedLifetime, Seeded};
+pub use retention::imported::{ImportLifetime, ImportSummary, InstanceImportError};
 pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
 pub use service_state::{HealthCounts, ServiceState};
 pub use services::DeleteServiceError;
@@ -115,7 +115,7 @@ pub struct Naming {
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
-    /// Overlays that were inherited from seeds and are not committed yet, by `ip:port:cluster`.
+    /// Overlays that were inherited from imported instances and are not committed yet, by `ip:port:cluster`.
     inherited: BTreeSet<(ServiceKey, String)>,
     /// The overrides of deregistered instances until their removal is committed, by `ip:port:cluster`.
     ending_overrides: BTreeMap<(ServiceKey, String), crate::instance::Overlay>,
@@ -193,12 +193,13 @@ impl Naming {
         let timer = self.wheel.next_deadline();
         let push =
             self.pushes.next_deadline().into_iter().chain(self.recent_subscriptions.next_deadline()).min();
-        let seeds = self.registry.last_known.seeds.next_expiry();
+        let imported = self.registry.last_known.imported.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
         let checks = self.registry.last_known.next_review().or_else(|| self.checks.next_deadline());
         let distro = self.distro_deadline();
         let suspects = self.retention.replacements.inquire_at;
-        let all = [timer, push, seeds, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];
+        let all =
+            [timer, push, imported, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];
         all.iter().flatten().copied().min()
     }
 
@@ -215,7 +216,7 @@ impl Naming {
         self.checks.tick(now, &mut self.registry);
         self.housekeeping(now);
         self.release(now);
-        self.expire_copies(now);
+        self.expire_imported(now);
         self.distro_due(now);
         self.suspects_due(now);
         self.send_inquiries();
@@ -239,9 +240,9 @@ impl Naming {
         let primary = self.checks.primary_rules(service);
         let instances = self.registry.list(service, self.checks.masks(service), primary.as_ref());
         let snapshot = instances.map(|instances| {
-            let seeds = &self.registry.last_known.seeds;
+            let imported = &self.registry.last_known.imported;
             let notes =
-                self.checks.notes(service).with_linked(seeds.current(service), seeds.expiring(service));
+                self.checks.notes(service).with_linked(imported.current(service), imported.expiring(service));
             let notes = notes.with_fallback(self.fallback(service));
             self.registry.snapshot(service, instances, notes, self.revision)
         });

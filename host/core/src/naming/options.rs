@@ -41,7 +41,7 @@ pub struct NamingOptions {
     pub reconnect_grace: Millis,
     /// The time for which a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Millis,
-    /// The time for which copied instances stay listed during a migration while their source is silent.
+    /// The time for which imported instances stay listed during a migration while their source is silent.
     pub source_grace: Millis,
     /// Seed for first delays and jitter.
     pub seed: u64,

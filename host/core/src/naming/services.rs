@@ -63,7 +63,8 @@ impl Naming {
         match last.filter(|last| !last.has_instances_anywhere()) {
             // Subscribers know that it is empty.
             Some(last)
-                if !self.registry.exists_here(service) && self.registry.usable_copies(service).is_none() =>
+                if !self.registry.exists_here(service)
+                    && self.registry.usable_site_instances(service).is_none() =>
             {
                 self.dirty.remove(service);
                 self.removed_revision = self.removed_revision.max(last.revision);

@@ -1,25 +1,25 @@
-//! Lists the copies of other sites, and tells those sites what has changed here.
+//! Lists the instances of other sites, and tells those sites what has changed here.
 
-use super::lists::snapshot::{Fallback, SiteCopies};
+use super::lists::snapshot::{Fallback, SiteInstances};
 use super::{Effect, MAX_STEP_ITEMS, Naming};
 use crate::ids::ServiceKey;
 use crate::sites::Site;
 use crate::time::Millis;
 use arcstr::ArcStr;
 
-/// The copies of one site in as many services as one step handles.
+/// The instances of one site in as many services as one step handles.
 #[derive(Debug)]
 pub struct SiteUpdate {
     site: ArcStr,
-    services: Vec<(ServiceKey, Option<SiteCopies>)>,
+    services: Vec<(ServiceKey, Option<SiteInstances>)>,
 }
 
 impl SiteUpdate {
     /// Returns the updates that pass on the `changed` services of a site.
     pub fn of(name: &ArcStr, site: &Site, changed: &[ServiceKey]) -> Vec<Self> {
         let copies = |service: &ServiceKey| {
-            let instances = site.copies_of(service)?.clone();
-            Some(SiteCopies { site: name.clone(), is_silent: site.is_silent(), instances })
+            let instances = site.instances_of(service)?.clone();
+            Some(SiteInstances { site: name.clone(), is_silent: site.is_silent(), instances })
         };
         let update = |services: &[ServiceKey]| Self {
             site: name.clone(),
@@ -43,15 +43,15 @@ pub struct ListingCursor {
 }
 
 impl Naming {
-    /// Replaces the copies of a site in some services.
+    /// Replaces the instances of a site in some services.
     pub fn update_site(&mut self, SiteUpdate { site, services }: SiteUpdate) {
         for (service, copies) in services {
-            let known = self.registry.site_copies.remove(&service);
+            let known = self.registry.site_instances.remove(&service);
             let others = known.iter().flat_map(|all| all.iter()).filter(|one| one.site != site);
             let mut sites: Vec<_> = others.cloned().chain(copies).collect();
             sites.sort_unstable_by(|a, b| a.site.cmp(&b.site));
             if !sites.is_empty() {
-                self.registry.site_copies.insert(service.clone(), sites.into());
+                self.registry.site_instances.insert(service.clone(), sites.into());
             }
             self.review_listing(&service);
         }
@@ -59,7 +59,7 @@ impl Naming {
 
     /// Publishes a service again, or removes it if nothing is left of it.
     pub(super) fn review_listing(&mut self, service: &ServiceKey) {
-        if !self.registry.exists_here(service) && self.registry.usable_copies(service).is_none() {
+        if !self.registry.exists_here(service) && self.registry.usable_site_instances(service).is_none() {
             self.effects.push(Effect::Unpublish(service.clone()));
             self.revision += 1;
             self.removed_revision = self.revision;
@@ -67,9 +67,9 @@ impl Naming {
         self.mark_changed(service);
     }
 
-    /// Returns the copies for a service's next snapshot.
+    /// Returns the site instances for a service's next snapshot.
     pub(super) fn fallback(&self, service: &ServiceKey) -> Option<Fallback> {
-        let sites = self.registry.usable_copies(service)?;
+        let sites = self.registry.usable_site_instances(service)?;
         Some(Fallback::new(sites.clone(), self.registry.exists_here(service)))
     }
 

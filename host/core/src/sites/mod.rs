@@ -1,6 +1,6 @@
-//! The copies that a member keeps of another site's instances.
+//! The instances of another site, as a member keeps them.
 //!
-//! A *site* is an independent cluster. It decides on the health of its instances, so copies are never probed,
+//! A *site* is an independent cluster. It decides on the health of its instances, so they are never probed,
 //! changed or passed on. `naming::lists::fallback` decides when callers get them.
 
 #[cfg(test)]
@@ -14,14 +14,14 @@ use crate::time::Millis;
 
 /// Maximum number of sites.
 pub const MAX_SITES: usize = 16;
-/// Maximum number of copies from one site.
-pub const MAX_COPIES: usize = 100_000;
-/// Maximum size of a listing, and of the text in the copies from one site.
+/// Maximum number of instances of one site.
+pub const MAX_SITE_INSTANCES: usize = 100_000;
+/// Maximum size of a listing, and of the text in the instances of one site.
 pub const MAX_LISTING_BYTES: usize = 64 << 20;
 /// Time without a listing after which a site is silent.
 pub const SILENT_AFTER: Millis = Millis::from_secs(60);
-/// Time without a listing after which its copies go.
-pub const COPY_LIFETIME: Millis = Millis::from_secs(3_600);
+/// Time without a listing after which its instances go.
+pub const SITE_INSTANCE_LIFETIME: Millis = Millis::from_secs(3_600);
 
 /// The instances that a site serves.
 #[derive(Clone, Debug, Default)]
@@ -55,12 +55,12 @@ impl Listing {
     }
 }
 
-/// A listing would take a site past [`MAX_COPIES`] or [`MAX_LISTING_BYTES`].
+/// A listing would take a site past [`MAX_SITE_INSTANCES`] or [`MAX_LISTING_BYTES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the scope has more than {MAX_COPIES} instances, or more than 64 MiB of them; narrow it")]
-pub struct TooManyCopies;
+#[error("the scope has more than {MAX_SITE_INSTANCES} instances, or more than 64 MiB of them; narrow it")]
+pub struct TooManySiteInstances;
 
-/// The number of copies, and the size of their text.
+/// The number of site instances, and the size of their text.
 #[derive(Clone, Copy, Debug, Default)]
 struct Size {
     copies: usize,
@@ -90,11 +90,11 @@ pub struct Site {
 }
 
 impl Site {
-    /// Applies a listing, which also confirms the other copies.
+    /// Applies a listing, which also confirms the other site instances.
     ///
     /// # Errors
     /// Fails past a limit, and then changes nothing.
-    pub fn apply(&mut self, now: Millis, listing: Listing) -> Result<Vec<ServiceKey>, TooManyCopies> {
+    pub fn apply(&mut self, now: Millis, listing: Listing) -> Result<Vec<ServiceKey>, TooManySiteInstances> {
         let mut changed = self.store(listing)?;
         self.confirmed_at = Some(now);
         if !std::mem::replace(&mut self.is_responding, true) {
@@ -104,7 +104,7 @@ impl Site {
         Ok(changed)
     }
 
-    /// Takes the copies that were saved before a start. They are silent until the first listing.
+    /// Takes the site instances that were saved before a start. They are silent until the first listing.
     ///
     /// # Errors
     /// See [`Self::apply`].
@@ -112,12 +112,12 @@ impl Site {
         &mut self,
         confirmed_at: Millis,
         saved: Listing,
-    ) -> Result<Vec<ServiceKey>, TooManyCopies> {
+    ) -> Result<Vec<ServiceKey>, TooManySiteInstances> {
         self.confirmed_at = Some(confirmed_at);
         self.store(saved)
     }
 
-    fn store(&mut self, listing: Listing) -> Result<Vec<ServiceKey>, TooManyCopies> {
+    fn store(&mut self, listing: Listing) -> Result<Vec<ServiceKey>, TooManySiteInstances> {
         let Listing { is_delta, is_complete, mut services } = listing;
         let none = InstanceList::default();
         if !is_complete {
@@ -140,8 +140,8 @@ impl Site {
                 bytes: size.bytes + new.bytes - old.bytes,
             };
         }
-        if size.copies > MAX_COPIES || size.bytes > MAX_LISTING_BYTES {
-            return Err(TooManyCopies);
+        if size.copies > MAX_SITE_INSTANCES || size.bytes > MAX_LISTING_BYTES {
+            return Err(TooManySiteInstances);
         }
         self.size = size;
         let changed = services.keys().cloned().collect();
@@ -155,10 +155,10 @@ impl Site {
         Ok(changed)
     }
 
-    /// Notices that the site has become silent, and drops its copies once they are too old.
+    /// Notices that the site has become silent, and drops its instances once they are too old.
     pub fn review(&mut self, now: Millis) -> Vec<ServiceKey> {
         match self.confirmed_at.map(|at| now.since(at)) {
-            Some(age) if age >= COPY_LIFETIME => self.clear(),
+            Some(age) if age >= SITE_INSTANCE_LIFETIME => self.clear(),
             Some(age) if age >= SILENT_AFTER && self.is_responding => {
                 self.is_responding = false;
                 self.services.keys().cloned().collect()
@@ -167,23 +167,23 @@ impl Site {
         }
     }
 
-    /// Drops all copies.
+    /// Drops all site instances.
     pub fn clear(&mut self) -> Vec<ServiceKey> {
         let cleared = Self { confirmed_at: self.confirmed_at, ..Self::default() };
         std::mem::replace(self, cleared).services.into_keys().collect()
     }
 
-    /// Returns the copies in a service, if there are any.
-    pub fn copies_of(&self, service: &ServiceKey) -> Option<&InstanceList> {
+    /// Returns the site instances in a service, if there are any.
+    pub fn instances_of(&self, service: &ServiceKey) -> Option<&InstanceList> {
         self.services.get(service)
     }
 
-    /// Returns all copies as a whole listing. Their instances are shared.
+    /// Returns all site instances as a whole listing. Their instances are shared.
     pub fn listing(&self) -> Listing {
         Listing { is_delta: false, is_complete: true, services: self.services.clone() }
     }
 
-    /// Returns the numbers of services and of copies.
+    /// Returns the numbers of services and of site instances.
     pub fn counts(&self) -> (usize, usize) {
         (self.services.len(), self.size.copies)
     }
@@ -193,7 +193,7 @@ impl Site {
         self.confirmed_at
     }
 
-    /// Returns whether its copies replace no own instance.
+    /// Returns whether its instances replace no own instance.
     pub const fn is_silent(&self) -> bool {
         !self.is_responding
     }

@@ -19,7 +19,7 @@ fn site() -> Site {
 }
 
 fn ports(site: &Site) -> [Vec<u16>; 2] {
-    ["a", "b"].map(|name| site.copies_of(&key(name)).into_iter().flatten().map(|one| one.port).collect())
+    ["a", "b"].map(|name| site.instances_of(&key(name)).into_iter().flatten().map(|one| one.port).collect())
 }
 
 #[test]
@@ -64,6 +64,6 @@ fn listing_past_the_limit_changes_nothing() {
     let half: Vec<u16> = (0..50_000).collect();
     site.apply(Millis(1), listing(true, true, &[("c", &half)])).unwrap();
     let too_many = listing(true, true, &[("a", &[]), ("d", &half)]);
-    assert_eq!(site.apply(Millis(2), too_many), Err(TooManyCopies));
+    assert_eq!(site.apply(Millis(2), too_many), Err(TooManySiteInstances));
     assert_eq!((site.counts(), site.confirmed_at()), ((3, 50_003), Some(Millis(1))));
 }

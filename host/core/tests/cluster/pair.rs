@@ -4,8 +4,8 @@ use crate::scripted::{Lists, Network, id, orders};
 use muster_core::cluster::fitness::Fitness;
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_core::naming::{
-    CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, SeedLifetime, ServiceSnapshot,
-    Subscription,
+    CLIENT_EXPIRY, Effect, Heartbeat, ImportLifetime, Naming, NamingOptions, RECONNECT_GRACE,
+    ServiceSnapshot, Subscription,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
@@ -539,9 +539,11 @@ fn a_restarted_member_knows_whether_a_seed_drained_itself() {
         let instances =
             enabled.iter().map(|enabled| Instance { enabled: *enabled, ..Instance::new("10.0.0.5", 80) });
         let lifetime =
-            SeedLifetime { ttl: Millis::from_secs(120), grace: Millis::from_secs(10), two_way: false };
-        pair.step(node, |naming, now| naming.seed(now, &orders(), instances.collect(), None, lifetime))
-            .unwrap();
+            ImportLifetime { ttl: Millis::from_secs(120), grace: Millis::from_secs(10), two_way: false };
+        pair.step(node, |naming, now| {
+            naming.import_instances(now, &orders(), instances.collect(), None, lifetime)
+        })
+        .unwrap();
     };
     // Seconds from the change to the restart, and whether that is recent enough to be a part of a shutdown.
     for (seconds, is_enabled) in [(29, true), (30, false)] {

@@ -19,10 +19,10 @@ pub(crate) fn refuse_site_copy(
     ip: &str,
     port: u16,
 ) -> Result<(), ApiError> {
-    let Some(found) = published.get(service).filter(|found| found.snapshot.has_site_copies()) else {
+    let Some(found) = published.get(service).filter(|found| found.snapshot.has_site_instances()) else {
         return Ok(());
     };
-    let mut copies = found.snapshot.site_copies();
+    let mut copies = found.snapshot.site_instances();
     let Some(copy) = copies.find(|copy| copy.instance.ip == ip && copy.instance.port == port) else {
         return Ok(());
     };

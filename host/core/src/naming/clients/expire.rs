@@ -253,7 +253,7 @@ impl Naming {
         let mut batch = self.to_clean.split_off(self.to_clean.len().saturating_sub(MAX_STEP_ITEMS));
         batch.retain(|key| {
             self.registry.empty.get(key).is_some_and(|since| now.since(*since) >= expiry)
-                && !self.registry.last_known.seeds.contains_service(key)
+                && !self.registry.last_known.imported.contains_service(key)
                 && !self.registry.metadata.get(key).is_some_and(|stored| stored.is_kept())
         });
         for service in batch {

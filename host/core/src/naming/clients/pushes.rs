@@ -122,7 +122,7 @@ impl Naming {
         let is_empty = snapshots.map(|snapshot| snapshot.map(|snapshot| snapshot.instances.is_empty()));
         let snapshots = match (snapshots, is_empty) {
             ([Some(old), Some(new)], [Some(true), Some(true)]) => {
-                if !old.has_site_copies() && !new.has_site_copies() {
+                if !old.has_site_instances() && !new.has_site_instances() {
                     return false;
                 }
                 [old, new]
@@ -201,7 +201,7 @@ impl Naming {
                 !snapshot.falls_back(&query)
             };
             let held: Vec<_> = to.extract_if(.., gets_nothing).collect();
-            is_sent = held.is_empty() && snapshot.has_site_copies();
+            is_sent = held.is_empty() && snapshot.has_site_instances();
             if !is_sent {
                 self.hold(service, &held);
             }

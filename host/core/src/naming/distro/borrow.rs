@@ -68,7 +68,7 @@ impl Naming {
         transfer.retry_at = now + RETRY_INTERVAL;
         let from = transfer.from;
         let last_known = Some(LastKnownRequest { after: transfer.after.clone(), max_age });
-        self.send(from, DistroMessage::Load { after: None, seeds_after: None, read_ahead: 0, last_known });
+        self.send(from, DistroMessage::Load { after: None, imported_after: None, read_ahead: 0, last_known });
     }
 
     pub(super) fn borrow_due(&mut self, now: Millis) {

@@ -175,12 +175,12 @@ impl Naming {
         now: Millis,
         to: NodeId,
         mut after: Option<PublicationKey>,
-        seeds_after: Option<&ServiceKey>,
+        imported_after: Option<&ServiceKey>,
         read_ahead: u8,
     ) {
         self.record_isolation(now);
         for remaining in (0..=read_ahead.min(READ_AHEAD)).rev() {
-            after = self.send_page(now, to, after, seeds_after, remaining > 0);
+            after = self.send_page(now, to, after, imported_after, remaining > 0);
             if after.is_none() {
                 return;
             }
@@ -194,7 +194,7 @@ impl Naming {
         now: Millis,
         to: NodeId,
         after: Option<PublicationKey>,
-        seeds_after: Option<&ServiceKey>,
+        imported_after: Option<&ServiceKey>,
         may_follow: bool,
     ) -> Option<PublicationKey> {
         let awaits_providers = self.awaits_providers(now);
@@ -203,7 +203,7 @@ impl Naming {
         let mut weight = 0;
         let mut last = None;
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
-        let mut keys = keys.take_while(|_| seeds_after.is_none()).peekable();
+        let mut keys = keys.take_while(|_| imported_after.is_none()).peekable();
         for key in keys.by_ref().take(MAX_RECORDS) {
             last = Some(key.clone());
             if let Some(record) = self.record_to_send(now, key) {
@@ -220,7 +220,8 @@ impl Naming {
         let gap = distro.gap.filter(|gap| had_all && now <= gap.repaired_at);
         let behind = gap.map(|gap| distro.wall_time(now).since(gap.began));
         let complete = had_all && gap.is_none();
-        let seeds = next.is_none().then(|| self.registry.last_known.seeds.page(now, seeds_after)).flatten();
+        let imported =
+            next.is_none().then(|| self.registry.last_known.imported.page(now, imported_after)).flatten();
         let is_followed = may_follow && next.is_some();
         let offers_last_known = self.offers_last_known(now);
         let page = LoadPage {
@@ -229,7 +230,7 @@ impl Naming {
             next: next.clone(),
             complete,
             behind,
-            seeds,
+            imported,
             is_followed,
             offers_last_known,
             last_known: None,
@@ -245,7 +246,7 @@ impl Naming {
             next,
             complete,
             behind,
-            seeds,
+            imported,
             is_followed,
             offers_last_known,
             ..
@@ -254,22 +255,26 @@ impl Naming {
         for record in records {
             self.merge(now, sender, record);
         }
-        let unfinished = seeds.as_ref().filter(|seeds| seeds.has_more);
-        let seeds_after = unfinished.and_then(|seeds| seeds.services.last()).map(|last| last.service.clone());
+        let unfinished = imported.as_ref().filter(|imported| imported.has_more);
+        let imported_after =
+            unfinished.and_then(|imported| imported.services.last()).map(|last| last.service.clone());
         if !self.is_loaded() {
-            seeds.into_iter().flat_map(|seeds| seeds.services).for_each(|one| self.restore_seeds(now, one));
+            imported
+                .into_iter()
+                .flat_map(|imported| imported.services)
+                .for_each(|one| self.restore_imported(now, one));
         }
         let Some(distro) = &mut self.distro else { return };
         let InitialLoad::Loading { from, tried, after, until, retries } = &mut distro.load else { return };
         if *from != sender || *after != requested {
             return;
         }
-        if next.is_some() || seeds_after.is_some() {
+        if next.is_some() || imported_after.is_some() {
             *after = next.or(requested);
             *until = now + LOAD_TIMEOUT;
             *retries = 0;
             if !is_followed {
-                let request = DistroMessage::load(after.clone(), seeds_after, READ_AHEAD);
+                let request = DistroMessage::load(after.clone(), imported_after, READ_AHEAD);
                 self.send(sender, request);
             }
             return;

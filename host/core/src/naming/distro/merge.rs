@@ -68,7 +68,7 @@ impl Naming {
             return self.override_expiry(now, key);
         }
         if reason == RemovalReason::Withdrawn {
-            self.withdraw_seed(now, &key.client, &key.service);
+            self.withdraw_imported(now, &key.client, &key.service);
         }
         let Some(previous) = self.unpublish(now, &key.client, &key.service, reason.is_loss()) else { return };
         // Its author may have been cut off. If not, it has ended the drains itself.

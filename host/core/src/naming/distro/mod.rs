@@ -275,8 +275,8 @@ impl Naming {
             }
             DistroMessage::Renew { heartbeats, .. } => self.apply_renewals(now, heartbeats),
             DistroMessage::Load { last_known: Some(request), .. } => self.lend(now, from, request),
-            DistroMessage::Load { after, seeds_after, read_ahead, .. } => {
-                self.send_pages(now, from, after, seeds_after.as_ref(), read_ahead)
+            DistroMessage::Load { after, imported_after, read_ahead, .. } => {
+                self.send_pages(now, from, after, imported_after.as_ref(), read_ahead)
             }
             DistroMessage::Page(LoadPage { last_known: Some(page), .. }) => {
                 self.receive_borrowed(now, from, *page)

@@ -3,9 +3,10 @@
 //! Queries, pushes, DNS, filters, summaries, `explain` and drains all use these steps, in this order:
 //!
 //! 1. Leave out other service clusters, and disabled instances. If none of the rest works, the other steps
-//!    may run on the copies of other sites instead; see [`super::fallback`].
-//! 2. Hold back newcomers, while an instance that has passed their check gets calls, or a healthy copy.
-//! 3. Spare the failing instances that neither a passing one nor copies replace: show them as healthy.
+//!    may run on the instances of other sites instead; see [`super::fallback`].
+//! 2. Hold back newcomers, while an instance that has passed their check gets calls, or a healthy imported
+//!    one.
+//! 3. Spare the failing instances that neither a passing one nor imported ones replace: show them as healthy.
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
 
@@ -62,8 +63,8 @@ struct ProtocolPasses<'a> {
     /// Whether one has passed the check that it has now.
     has_current: bool,
     may_have_primary: bool,
-    /// The number of copies from another registry that have no remaining time.
-    copies: usize,
+    /// The number of imported instances that have no remaining time.
+    imported: usize,
     /// The number of instances in service that [have regressed](has_regressed).
     regressed: usize,
 }
@@ -98,7 +99,7 @@ impl<'a> Passes<'a> {
             }
             let passes = all.entry(protocol(instance)).or_default();
             passes.may_have_primary |= has_single_primary || check.has_role;
-            passes.copies += usize::from(service.checks.is_current_copy(instance));
+            passes.imported += usize::from(service.checks.is_current_import(instance));
             passes.has_current |= check.has_current_pass();
             passes.revisions.extend(check.passed.iter());
             if !check.is_retained() && !check.is_unverified {
@@ -136,7 +137,7 @@ impl<'a> Passes<'a> {
         let has_same_check = check.revision() == Some(&newcomer.revision);
         // The others may be dead, so they are only better than a newcomer that is known to fail.
         let revisions = if newcomer.has_failed { &passes.revisions } else { &passes.live_revisions };
-        (has_same_check && (!revisions.is_empty() || passes.copies > 0))
+        (has_same_check && (!revisions.is_empty() || passes.imported > 0))
             || revisions.contains(&*newcomer.revision)
             || passes.spared_revisions.contains(&*newcomer.revision)
     }
@@ -147,9 +148,10 @@ impl<'a> Passes<'a> {
         let check = &failing.check;
         let Some(passes) = self.0.get(protocol(failing)) else { return false };
         let is_newcomer = check.newcomer.as_ref().is_some_and(|new| check.revision() == Some(&new.revision));
-        // Copies are not probed and may be just as broken, so a few must not get the calls of many.
-        let has_enough_copies = has_regressed(failing) && passes.copies >= passes.regressed.max(1);
-        has_enough_copies
+        // Imported instances are not probed and may be just as broken, so a few must not get the calls of
+        // many.
+        let has_enough_imported = has_regressed(failing) && passes.imported >= passes.regressed.max(1);
+        has_enough_imported
             || (is_newcomer && passes.has_current)
             || check.failed.iter().any(|one| passes.revisions.contains(one))
     }

@@ -1,10 +1,10 @@
-//! Decides when a query gets the copies of other sites instead of the own instances.
+//! Decides when a query gets the instances of other sites instead of the own instances.
 //!
-//! Copies are never mixed with own instances, because that would hide a local outage. So they form a list of
-//! their own, and the states of services, events, drains and Distro do not see them.
+//! Site instances are never mixed with own instances, because that would hide a local outage. So they form a
+//! list of their own, and the states of services, events, drains and Distro do not see them.
 
 use super::query::{ClusterFilter, InstanceQuery, Protection};
-use super::snapshot::{ServiceSnapshot, SiteCopies};
+use super::snapshot::{ServiceSnapshot, SiteInstances};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::facts;
 use crate::instance::Instance;
@@ -16,11 +16,11 @@ use std::sync::Arc;
 const ALL_CLUSTERS: InstanceQuery<'static> =
     InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Off };
 
-/// A copy, and whether a query gets it.
+/// A site instance, and whether a query gets it.
 #[derive(Clone, Copy, Debug)]
-pub struct SiteCopy<'a> {
+pub struct SiteInstance<'a> {
     /// Its site.
-    pub site: &'a SiteCopies,
+    pub site: &'a SiteInstances,
     /// The instance.
     pub instance: &'a Listed,
     /// Whether a subscriber to all service clusters gets it, before any filter.
@@ -45,20 +45,20 @@ fn keeps_callers(instance: &Listed) -> bool {
     }
 }
 
-/// Equal copies of two sites are not the same.
-fn is_same_copy(one: &Listed, other: &Listed) -> bool {
+/// Equal site instances of two sites are not the same.
+fn is_same_entry(one: &Listed, other: &Listed) -> bool {
     Arc::ptr_eq(one.rendered(), other.rendered())
 }
 
 impl ServiceSnapshot {
-    /// Returns whether it has copies of other sites.
-    pub fn has_site_copies(&self) -> bool {
+    /// Returns whether it has instances of other sites.
+    pub fn has_site_instances(&self) -> bool {
         self.checks.fallback().is_some()
     }
 
-    /// Returns whether it has own instances, or copies.
+    /// Returns whether it has own instances, or site instances.
     pub fn has_instances_anywhere(&self) -> bool {
-        !self.instances.is_empty() || self.has_site_copies()
+        !self.instances.is_empty() || self.has_site_instances()
     }
 
     /// Returns `false` for a service that is listed only because other sites have it.
@@ -72,7 +72,7 @@ impl ServiceSnapshot {
             || self.instances.iter().any(Listed::has_role_facts)
     }
 
-    /// Returns the snapshot that answers `query`: this one, or one of copies.
+    /// Returns the snapshot that answers `query`: this one, or one of site instances.
     pub fn list_for(&self, query: &InstanceQuery<'_>) -> &Self {
         let Some(fallback) = self.checks.fallback().filter(|_| query.enabled_only) else { return self };
         let clusters = ClusterFilter::parse(query.clusters);
@@ -82,13 +82,13 @@ impl ServiceSnapshot {
         if own.any(keeps_callers) {
             return self;
         }
-        let [responding, silent] = fallback.lists.get_or_init(|| self.merge_copies(&fallback.sites));
+        let [responding, silent] = fallback.lists.get_or_init(|| self.merge_sites(&fallback.sites));
         // A cut between the sites often causes both the silence and the failures here.
         let mut lists = responding.iter().chain(silent.iter().filter(|_| !has_own));
         lists.find(|list| list.instances.iter().any(is_requested)).map_or(self, |list| list)
     }
 
-    /// Returns whether `query` gets copies.
+    /// Returns whether `query` gets site instances.
     pub fn falls_back(&self, query: &InstanceQuery<'_>) -> bool {
         !std::ptr::eq(self.list_for(query), self)
     }
@@ -97,7 +97,7 @@ impl ServiceSnapshot {
         self.instances.has_address(&copy.ip, copy.port)
     }
 
-    fn merge_copies(&self, sites: &[SiteCopies]) -> [Option<Arc<Self>>; 2] {
+    fn merge_sites(&self, sites: &[SiteInstances]) -> [Option<Arc<Self>>; 2] {
         if self.has_roles() {
             return [None, None];
         }
@@ -115,14 +115,18 @@ impl ServiceSnapshot {
         })
     }
 
-    /// Returns the copies that no own instance hides, by site and address.
-    pub fn site_copies(&self) -> impl Iterator<Item = SiteCopy<'_>> {
+    /// Returns the site instances that no own instance hides, by site and address.
+    pub fn site_instances(&self) -> impl Iterator<Item = SiteInstance<'_>> {
         let list = self.list_for(&ALL_CLUSTERS);
         let sites = self.checks.fallback().into_iter().flat_map(|fallback| &*fallback.sites);
         sites.flat_map(move |site| {
             site.instances.iter().filter(move |copy| !self.is_hidden(copy)).map(move |instance| {
                 let listed = list.instances.get(instance.sort_key());
-                SiteCopy { site, instance, gets_calls: listed.is_some_and(|one| is_same_copy(one, instance)) }
+                SiteInstance {
+                    site,
+                    instance,
+                    gets_calls: listed.is_some_and(|one| is_same_entry(one, instance)),
+                }
             })
         })
     }
@@ -136,7 +140,7 @@ impl ServiceSnapshot {
         let clusters = ClusterFilter::parse(query.clusters);
         let gets_calls = |copy: &Listed| {
             clusters.contains(&copy.cluster)
-                && list.instances.get(copy.sort_key()).is_some_and(|one| is_same_copy(one, copy))
+                && list.instances.get(copy.sort_key()).is_some_and(|one| is_same_entry(one, copy))
         };
         let sites = fallback.sites.iter().filter(|site| site.instances.iter().any(gets_calls));
         sites.map(|site| site.site.to_string()).collect()

@@ -41,7 +41,7 @@ pub(in crate::naming) struct Substitutes {
     pub bound_threshold: f32,
 }
 
-/// The effects of a service's checks other than on health, and the copies from other registries.
+/// The effects of a service's checks other than on health, and the instances of other registries and sites.
 #[derive(Clone, Debug, Default)]
 pub struct CheckNotes {
     /// A cache, which follows from the instances.
@@ -50,9 +50,9 @@ pub struct CheckNotes {
     rare: Option<Box<RareNotes>>,
 }
 
-/// The copies of one site in one service.
+/// The instances of one site in one service.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SiteCopies {
+pub struct SiteInstances {
     /// The name of the site.
     pub site: ArcStr,
     /// See [`Site::is_silent`](crate::sites::Site::is_silent).
@@ -61,11 +61,11 @@ pub struct SiteCopies {
     pub instances: InstanceList,
 }
 
-/// The copies of all sites in one snapshot.
+/// The instances of all sites in one snapshot.
 #[derive(Clone, Debug)]
 pub(in crate::naming) struct Fallback {
     /// Sorted by name.
-    pub(super) sites: Arc<[SiteCopies]>,
+    pub(super) sites: Arc<[SiteInstances]>,
     pub(super) exists_here: bool,
     /// A cache: the lists of the sites that respond, and of the silent ones. The first reader that finds no
     /// working instance computes it, so a change costs the naming loop nothing here.
@@ -73,7 +73,7 @@ pub(in crate::naming) struct Fallback {
 }
 
 impl Fallback {
-    pub(in crate::naming) const fn new(sites: Arc<[SiteCopies]>, exists_here: bool) -> Self {
+    pub(in crate::naming) const fn new(sites: Arc<[SiteInstances]>, exists_here: bool) -> Self {
         Self { sites, exists_here, lists: OnceLock::new() }
     }
 }
@@ -88,8 +88,8 @@ impl PartialEq for Fallback {
 struct RareNotes {
     skips_batches: bool,
     primary: Option<Arc<PrimaryRecord>>,
-    current_copies: InstanceList,
-    expiring_copies: InstanceList,
+    current_imports: InstanceList,
+    expiring_imports: InstanceList,
     fallback: Option<Fallback>,
 }
 
@@ -110,13 +110,13 @@ impl CheckNotes {
         let expiring: Vec<_> = expiring.cloned().map(Listed::from_rendered).collect();
         if !current.is_empty() || !expiring.is_empty() {
             let rare = self.rare.get_or_insert_default();
-            rare.current_copies = current.into();
-            rare.expiring_copies = expiring.into();
+            rare.current_imports = current.into();
+            rare.expiring_imports = expiring.into();
         }
         self
     }
 
-    /// Adds the copies of other sites.
+    /// Adds the instances of other sites.
     pub(in crate::naming) fn with_fallback(mut self, fallback: Option<Fallback>) -> Self {
         if fallback.is_some() {
             self.rare.get_or_insert_default().fallback = fallback;
@@ -130,12 +130,12 @@ impl CheckNotes {
 
     /// Returns whether an instance is listed by a link, and not registered here.
     pub(in crate::naming) fn is_linked(&self, instance: &Instance) -> bool {
-        self.is_current_copy(instance)
-            || self.rare.as_ref().is_some_and(|rare| rare.expiring_copies.get(instance.sort_key()).is_some())
+        self.is_current_import(instance)
+            || self.rare.as_ref().is_some_and(|rare| rare.expiring_imports.get(instance.sort_key()).is_some())
     }
 
-    pub(super) fn is_current_copy(&self, instance: &Instance) -> bool {
-        self.rare.as_ref().is_some_and(|rare| rare.current_copies.get(instance.sort_key()).is_some())
+    pub(super) fn is_current_import(&self, instance: &Instance) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.current_imports.get(instance.sort_key()).is_some())
     }
 
     /// Returns whether a check leaves out instances because they are registered in a batch, without having

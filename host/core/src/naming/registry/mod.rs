@@ -11,7 +11,7 @@ mod subscribers;
 use super::effect::{Subscription, TargetId};
 use super::last_contact::{ContactSource, LastContact};
 use super::lists::draft::{ListDraft, Overlays};
-use super::lists::snapshot::{CheckNotes, ServiceSnapshot, SiteCopies};
+use super::lists::snapshot::{CheckNotes, ServiceSnapshot, SiteInstances};
 use super::retention::last_known::LastKnownInstances;
 use crate::check_state::CheckRecord;
 use crate::hash::HashMap;
@@ -289,8 +289,8 @@ pub(super) struct Registry {
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
     pub last_known: LastKnownInstances,
-    /// The copies of other sites, sorted by site.
-    pub site_copies: ServiceMap<Arc<[SiteCopies]>>,
+    /// The instances of other sites, sorted by site.
+    pub site_instances: ServiceMap<Arc<[SiteInstances]>>,
     /// The usage that counts against the quotas.
     pub usage: UsageTable,
     pub totals: Totals,
@@ -399,7 +399,7 @@ impl Registry {
         shrink(&mut self.clients);
         shrink(&mut self.services);
         shrink(&mut self.empty);
-        shrink(&mut self.site_copies);
+        shrink(&mut self.site_instances);
         shrink(&mut self.subscribers);
     }
 
@@ -549,9 +549,9 @@ impl Registry {
         self.services.contains_key(key) || self.last_known.contains_service(key)
     }
 
-    /// Returns the copies of other sites in a service, unless it is persistent here.
-    pub(super) fn usable_copies(&self, key: &ServiceKey) -> Option<&Arc<[SiteCopies]>> {
-        let copies = self.site_copies.get(key)?;
+    /// Returns the instances of other sites in a service, unless it is persistent here.
+    pub(super) fn usable_site_instances(&self, key: &ServiceKey) -> Option<&Arc<[SiteInstances]>> {
+        let copies = self.site_instances.get(key)?;
         let is_ephemeral = self.services.get(key).map(|entry| entry.ephemeral);
         is_ephemeral.or_else(|| Some(self.metadata.get(key)?.ephemeral)).unwrap_or(true).then_some(copies)
     }
@@ -566,7 +566,7 @@ impl Registry {
         if let Some(subscribers) = self.subscribers.get_mut(key) {
             subscribers.last_known_snapshot = None;
         }
-        if !self.exists_here(key) && self.usable_copies(key).is_none() {
+        if !self.exists_here(key) && self.usable_site_instances(key).is_none() {
             return None;
         }
         let last_known = self.last_known.instances(key);

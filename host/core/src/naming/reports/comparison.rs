@@ -32,7 +32,7 @@ pub struct BindingCoverage {
     pub covered: Vec<CoveredInstance>,
     /// Number of those for which another check takes precedence.
     pub overridden: usize,
-    /// Number of those that are copied from another registry, and are never probed.
+    /// Number of those that are imported from another registry, and are never probed.
     pub copied: usize,
 }
 
@@ -72,9 +72,10 @@ impl Naming {
             });
             coverage.check = Some(check);
         }
-        let seeds = self.registry.last_known.seeds.listed(key);
-        let copies =
-            seeds.filter(|seed| seed.location == ProviderLocation::Remote).map(|seed| &seed.instance);
+        let imported = self.registry.last_known.imported.listed(key);
+        let copies = imported
+            .filter(|import| import.location == ProviderLocation::Remote)
+            .map(|import| &import.instance);
         coverage.copied = copies.filter(|one| is_in_scope(one) && !seen.contains(&one.sort_key())).count();
         coverage
     }

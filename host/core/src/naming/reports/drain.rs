@@ -14,7 +14,7 @@ pub struct UnfitReplacements {
     pub pending: usize,
     /// They are unhealthy.
     pub failing: usize,
-    /// They are retained, or are copies that their source no longer confirms.
+    /// They are retained, or are imported instances that their source no longer confirms.
     pub departing: usize,
     /// They are disabled, for example by another drain.
     pub disabled: usize,

@@ -1,6 +1,6 @@
 //! The instances that are registered here, as another registry should list them.
-//! Seeds and last-known instances are not among them. Nor are the ephemeral instances that clients do not get
-//! because of their check, since Dubbo calls whatever is listed.
+//! Imported and last-known instances are not among them. Nor are the ephemeral instances that clients do not
+//! get because of their check, since Dubbo calls whatever is listed.
 
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
@@ -69,7 +69,7 @@ impl Naming {
             RegisteredService {
                 service: key.clone(),
                 instances: listed.map(|one| one.rendered().clone()).collect(),
-                departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
+                departed: self.registry.last_known.imported.departed(key).cloned().collect(),
             }
         };
         let services = self.registry.services.iter().map(|(key, entry)| (key, &**entry));

@@ -1,8 +1,9 @@
-//! Carries operators' values over from another registry, when a provider replaces its [seed](super::seeds).
+//! Carries operators' values over from another registry, when a provider replaces its [imported
+//! instance](super::imported).
 //!
-//! Nacos shows an instance only with its overrides applied. What differs between the seed and the
-//! registration is therefore an operator's, provided that both come from the same deployment, and that the
-//! provider has not chosen the value itself.
+//! Nacos shows an instance only with its overrides applied. What differs between the imported instance and
+//! the registration is therefore an operator's, provided that both come from the same deployment, and that
+//! the provider has not chosen the value itself.
 
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
@@ -24,29 +25,29 @@ fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// Returns the values of `seed` that `registered` lacks.
+/// Returns the values of `import` that `registered` lacks.
 /// A provider that registers disabled, or with a weight other than the default, manages that value itself.
 ///
 /// # Errors
-/// Returns a registered key that the seed lacks or has another value for.
+/// Returns a registered key that the imported instance lacks or has another value for.
 /// The provider may have been redeployed, so any difference may be its own.
-fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, &'a str> {
+fn difference<'a>(import: &Instance, registered: &'a Instance) -> Result<Overlay, &'a str> {
     if let Some((key, _)) =
-        pairs(&registered.metadata).find(|(key, value)| seed.metadata.get(key) != Some(value))
+        pairs(&registered.metadata).find(|(key, value)| import.metadata.get(key) != Some(value))
     {
         return Err(key);
     }
     Ok(Overlay {
-        enabled: (registered.enabled && !seed.enabled).then_some(false),
-        weight: (registered.weight == 1.0 && seed.weight != 1.0).then_some(seed.weight),
-        metadata: pairs(&seed.metadata).filter(|(key, _)| registered.metadata.get(key).is_none()).collect(),
+        enabled: (registered.enabled && !import.enabled).then_some(false),
+        weight: (registered.weight == 1.0 && import.weight != 1.0).then_some(import.weight),
+        metadata: pairs(&import.metadata).filter(|(key, _)| registered.metadata.get(key).is_none()).collect(),
         ..Overlay::default()
     })
 }
 
 impl Naming {
-    /// Keeps what the seeds of `instances` have in addition as overrides, unless an operator has set some
-    /// here. Call this before the instances are published.
+    /// Keeps what the imported instances of `instances` have in addition as overrides, unless an operator has
+    /// set some here. Call this before the instances are published.
     ///
     /// Every member applies them at once, so that a drained instance is never listed without them.
     /// The member that received the registration, for which `is_direct` holds, commits them.
@@ -57,25 +58,27 @@ impl Naming {
         is_direct: bool,
     ) {
         for instance in instances {
-            let Some(seed) = self.registry.last_known.seeds.predecessor(service, instance) else { continue };
+            let Some(import) = self.registry.last_known.imported.predecessor(service, instance) else {
+                continue;
+            };
             let id = instance.metadata_id();
             let stored = self.registry.overlays.get(service).and_then(|all| all.get(&id));
             let stored = stored.cloned().unwrap_or_default();
-            if is_direct && instance.weight != 1.0 && instance.weight != seed.weight {
+            if is_direct && instance.weight != 1.0 && instance.weight != import.weight {
                 tracing::info!(
-                    %service, instance = id, seed_weight = seed.weight,
+                    %service, instance = id, import_weight = import.weight,
                     "a provider registered a weight of its own; not keeping the seed's"
                 );
             }
-            let inherited = match difference(seed, instance) {
+            let inherited = match difference(import, instance) {
                 Ok(inherited) if inherited != Overlay::default() && operator_part(&stored).is_none() => {
                     inherited
                 }
                 Err(key) if is_direct => {
                     tracing::info!(
-                        %service, instance = id, key, seed_weight = seed.weight, seed_enabled = seed.enabled,
-                        "a provider registered other metadata than its seed has; keeping none of the \
-                         seed's values"
+                        %service, instance = id, key, import_weight = import.weight, import_enabled = import.enabled,
+                        "a provider registered other metadata than its import has; keeping none of the \
+                         import's values"
                     );
                     continue;
                 }

@@ -11,10 +11,15 @@
 //! only on the member that receives it. Such a member also borrows the instances that others saved later, and
 //! lists them no longer than those do.
 //!
-//! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
+//! [Imported instances](super::imported) are listed in the same way, but have their own lifetime.
 
-use super::seeds::{Listing, OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
-use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
+use super::imported::{
+    ImportLifetime, ImportSummary, ImportedInstances, InstanceImportError, Listing, OwnedInstanceKey,
+    instance_key,
+};
+use crate::cluster::message::{
+    ImportedService, LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES,
+};
 use crate::hash::HashSet;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
@@ -59,7 +64,7 @@ pub(in crate::naming) struct LastKnownInstances {
     /// The services with saved instances whose check may have changed. A new member borrows instances before
     /// it has the check bindings.
     to_review: BTreeSet<ServiceKey>,
-    pub(in crate::naming) seeds: Seeds,
+    pub(in crate::naming) imported: ImportedInstances,
 }
 
 impl LastKnownInstances {
@@ -111,7 +116,7 @@ impl LastKnownInstances {
 
     pub(in crate::naming) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.saved().iter().any(|lists| lists.services.contains_key(service))
-            || self.seeds.contains_service(service)
+            || self.imported.contains_service(service)
     }
 
     /// Returns whether `instance` was saved by this or another member, and has not registered again.
@@ -139,15 +144,15 @@ impl LastKnownInstances {
 
     pub(in crate::naming) fn count(&self) -> usize {
         let services = self.saved().into_iter().flat_map(|lists| lists.services.values());
-        services.map(BTreeMap::len).sum::<usize>() + self.seeds.count()
+        services.map(BTreeMap::len).sum::<usize>() + self.imported.count()
     }
 
     pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         let saved = self.saved().map(|lists| lists.services.get(service));
-        self.seeds.instances(service).chain(saved.into_iter().flatten().flat_map(BTreeMap::values))
+        self.imported.instances(service).chain(saved.into_iter().flatten().flat_map(BTreeMap::values))
     }
 
-    /// Removes and returns the instances and seeds that a registration replaces.
+    /// Removes and returns the saved and imported instances that a registration replaces.
     pub(in crate::naming) fn remove_registered(
         &mut self,
         now: Millis,
@@ -157,7 +162,7 @@ impl LastKnownInstances {
     ) -> Vec<Arc<Instance>> {
         let mut replaced = Vec::new();
         for instance in instances {
-            replaced.extend(self.seeds.mark_moved(now, service, &instance.ip, instance.port));
+            replaced.extend(self.imported.mark_moved(now, service, &instance.ip, instance.port));
             replaced.extend(self.take_registered(client, service, instance));
         }
         replaced
@@ -191,7 +196,7 @@ impl LastKnownInstances {
     pub(in crate::naming) fn drop_service(&mut self, service: &ServiceKey) {
         self.own.services.remove(service);
         self.borrowed.services.remove(service);
-        self.seeds.remove(service);
+        self.imported.remove(service);
     }
 
     /// Adds an instance that another member saved later, unless it has been removed here.
@@ -274,7 +279,7 @@ impl SavedLists {
 }
 
 impl Naming {
-    /// Returns the number of last-known instances, including seeds.
+    /// Returns the number of last-known instances, including imported instances.
     pub fn last_known_count(&self) -> usize {
         self.registry.last_known.count()
     }
@@ -442,33 +447,33 @@ impl Naming {
         port: u16,
     ) {
         self.record_removal(now, service, ip, port);
-        let seeds = self.registry.last_known.seeds.mark_moved(now, service, ip, port);
-        if self.registry.last_known.take(service, &ip.into(), port, None).is_empty() && seeds.is_empty() {
+        let imported = self.registry.last_known.imported.mark_moved(now, service, ip, port);
+        if self.registry.last_known.take(service, &ip.into(), port, None).is_empty() && imported.is_empty() {
             return;
         }
         if self.is_ephemeral(service) != Some(false) {
-            self.seeds_changed(now, service);
+            self.imported_changed(now, service);
         }
     }
 
     /// Lists the ephemeral `instances` that the registry `source` has for `service`, except those whose
-    /// providers have registered here. Seeds of an earlier call that are not among them are removed after the
-    /// grace period.
+    /// providers have registered here. Imported instances of an earlier call that are not among them are
+    /// removed after the grace period.
     ///
     /// # Errors
-    /// Returns a [`SeedError`] without changing anything.
-    pub fn seed(
+    /// Returns an [`InstanceImportError`] without changing anything.
+    pub fn import_instances(
         &mut self,
         now: Millis,
         service: &ServiceKey,
         instances: Vec<Instance>,
         source: Option<&str>,
-        lifetime: SeedLifetime,
-    ) -> Result<Seeded, SeedError> {
+        lifetime: ImportLifetime,
+    ) -> Result<ImportSummary, InstanceImportError> {
         let service = &self.registry.intern(service);
         let entry = self.registry.services.get(service);
         if entry.is_some_and(|entry| !entry.ephemeral) && !instances.is_empty() {
-            return Err(SeedError::Persistent);
+            return Err(InstanceImportError::Persistent);
         }
         let published = entry.into_iter().flat_map(|entry| entry.instances());
         let registered: HashSet<_> =
@@ -478,29 +483,29 @@ impl Naming {
             instances.iter().map(|instance| (instance.ip.clone(), instance.port)).collect();
         let refilling_since = self.retention.source.refilling_since(now);
         let listing = Listing { source: source.map(ArcStr::from), lifetime, registered, refilling_since };
-        let seeded = last_known.seeds.refresh(now, service, instances, listing)?;
-        // A last-known instance must not outlast its seed.
+        let summary = last_known.imported.refresh(now, service, instances, listing)?;
+        // A last-known instance must not outlast its imported instance.
         for (ip, port) in addresses {
             last_known.take(service, &ip, port, None);
         }
-        if seeded.changed {
-            self.seeds_changed(now, service);
+        if summary.changed {
+            self.imported_changed(now, service);
         }
-        Ok(seeded)
+        Ok(summary)
     }
 
-    /// Lists the seeds that another member has for a service.
-    pub(in crate::naming) fn restore_seeds(&mut self, now: Millis, records: SeededRecords) {
+    /// Lists the imported instances that another member has for a service.
+    pub(in crate::naming) fn restore_imported(&mut self, now: Millis, records: ImportedService) {
         let service = records.service.clone();
         if records.link.is_some() {
-            let listed = records.seeds.iter().filter(|seed| !seed.is_omitted);
-            self.retention.source.restore(listed.map(|seed| now - seed.age).max());
+            let listed = records.imported.iter().filter(|import| !import.is_omitted);
+            self.retention.source.restore(listed.map(|import| now - import.age).max());
         }
         if self.is_ephemeral(&service) != Some(false) {
-            self.registry.last_known.seeds.restore(now, records);
+            self.registry.last_known.imported.restore(now, records);
         }
-        if self.registry.last_known.seeds.contains_service(&service) {
-            self.seeds_changed(now, &service);
+        if self.registry.last_known.imported.contains_service(&service) {
+            self.imported_changed(now, &service);
         }
     }
 
@@ -512,7 +517,7 @@ impl Naming {
         service: &ServiceKey,
         instances: &[Arc<Instance>],
     ) {
-        if !self.registry.last_known.seeds.is_linked(service) {
+        if !self.registry.last_known.imported.is_linked(service) {
             return;
         }
         let entry = self.registry.services.get(service);
@@ -522,28 +527,33 @@ impl Naming {
             // A newcomer that has never passed must not get calls by leaving.
             if !instance.check.awaits_readiness() {
                 let departed = Instance { check: Default::default(), ..Instance::clone(instance) };
-                self.registry.last_known.seeds.mark_departed(now, service, Arc::new(departed));
+                self.registry.last_known.imported.mark_departed(now, service, Arc::new(departed));
             }
         }
-        self.seeds_changed(now, service);
+        self.imported_changed(now, service);
     }
 
-    /// Hides the seed of an HTTP client that deregistered on another member.
-    pub(in crate::naming) fn withdraw_seed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+    /// Hides the imported instance of an HTTP client that deregistered on another member.
+    pub(in crate::naming) fn withdraw_imported(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+    ) {
         if !matches!(client, ClientId::Address { ephemeral: true, .. }) {
             return;
         }
         let (ip, port) = client.ip_and_port();
         let Ok(port) = port.parse() else { return };
         self.record_removal(now, service, ip, port);
-        if !self.registry.last_known.seeds.mark_moved(now, service, ip, port).is_empty() {
-            self.seeds_changed(now, service);
+        if !self.registry.last_known.imported.mark_moved(now, service, ip, port).is_empty() {
+            self.imported_changed(now, service);
         }
     }
 
-    /// A seeded service exists like any other, and its list is pushed even if it becomes empty during
+    /// An imported service exists like any other, and its list is pushed even if it becomes empty during
     /// the restart hold.
-    pub(in crate::naming) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
+    pub(in crate::naming) fn imported_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(service);

@@ -1,20 +1,20 @@
 //! Decides how long an instance stays listed without a live client. `host/README.md` has the state diagram.
 //!
-//! Such an instance is *retained* while its client may return, or *copied* from another registry. It is
+//! Such an instance is *retained* while its client may return, or *imported* from another registry. It is
 //! stored as the publication of an ended connection, in the [saved lists](last_known), or as a
-//! [seed](seeds).
+//! [imported instance](imported).
 //!
 //! - [`origin`] says which it is, and until when.
 //! - [`replacement`] ends it when a client registers or deregisters its address.
-//! - [`returns`] extends the time of retained instances, and [`source`] that of copied ones.
+//! - [`returns`] extends the time of retained instances, and [`source`] that of imported ones.
 
 pub(super) mod hold;
+pub(super) mod imported;
 pub(super) mod inheritance;
 pub(super) mod last_known;
 mod origin;
 mod replacement;
 mod returns;
-pub(super) mod seeds;
 mod source;
 
 pub use origin::{InstanceOrigin, OriginKind, Origins};

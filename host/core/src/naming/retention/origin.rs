@@ -6,7 +6,7 @@ use crate::cluster::message::ProviderLocation;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::naming::Naming;
-use crate::naming::retention::seeds::{OwnedInstanceKey, Seed, instance_key};
+use crate::naming::retention::imported::{ImportedInstance, OwnedInstanceKey, instance_key};
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,8 @@ pub enum OriginKind {
     /// Its client is gone, but may return.
     Retained,
     /// It is registered in another registry.
-    Copied,
+    #[serde(rename = "copied")]
+    Imported,
     /// An origin of a later release.
     #[serde(other)]
     #[schemars(skip)]
@@ -34,7 +35,7 @@ pub enum OriginKind {
 pub struct InstanceOrigin {
     /// The reason.
     pub kind: OriginKind,
-    /// The registry that a copied instance comes from.
+    /// The registry that an imported instance comes from.
     pub source: Option<String>,
     /// Time until it is removed.
     /// Null while its client or source keeps it listed.
@@ -75,8 +76,8 @@ impl Naming {
         for (key, until) in last_known.saved_until(service, self.hold_end) {
             origins.insert(key.clone(), InstanceOrigin::retained(now, until));
         }
-        for seed in last_known.seeds.listed(service) {
-            origins.insert(instance_key(&seed.instance), self.origin_of_seed(now, service, seed));
+        for import in last_known.imported.listed(service) {
+            origins.insert(instance_key(&import.instance), self.origin_of_import(now, service, import));
         }
         let entry = self.registry.services.get(service);
         let mut publications: Vec<_> = (entry.into_iter().flat_map(|entry| entry.publications.iter()))
@@ -103,16 +104,21 @@ impl Naming {
         self.orphan_deadline(now, key).or_else(announced)
     }
 
-    fn origin_of_seed(&self, now: Millis, service: &ServiceKey, seed: &Seed) -> InstanceOrigin {
-        if seed.location == ProviderLocation::Departed {
-            return InstanceOrigin::retained(now, seed.expires);
+    fn origin_of_import(
+        &self,
+        now: Millis,
+        service: &ServiceKey,
+        import: &ImportedInstance,
+    ) -> InstanceOrigin {
+        if import.location == ProviderLocation::Departed {
+            return InstanceOrigin::retained(now, import.expires);
         }
-        let is_kept = seed.is_at_source() && self.registry.last_known.seeds.is_linked(service);
-        let until = if is_kept { seed.expires.max(self.copies_kept_until(now)) } else { seed.expires };
-        let is_current = seed.omitted.is_none() && now.since(seed.listed_at) < SILENT_AFTER;
+        let is_kept = import.is_at_source() && self.registry.last_known.imported.is_linked(service);
+        let until = if is_kept { import.expires.max(self.imported_kept_until(now)) } else { import.expires };
+        let is_current = import.omitted.is_none() && now.since(import.listed_at) < SILENT_AFTER;
         InstanceOrigin {
-            kind: OriginKind::Copied,
-            source: Some(seed.source.as_deref().unwrap_or("Nacos").to_owned()),
+            kind: OriginKind::Imported,
+            source: Some(import.source.as_deref().unwrap_or("Nacos").to_owned()),
             remaining_millis: (!is_current).then_some(until.since(now).0),
         }
     }

@@ -1,4 +1,4 @@
-//! Ends a retained or copied instance when a client registers or deregisters its address.
+//! Ends a retained or imported instance when a client registers or deregisters its address.
 //!
 //! A registration is listed at once, but is final only after [`SETTLING_TIME`]. If its connection ends
 //! earlier, the instance is retained: as the earlier publication if there is one, or else as that of the new
@@ -80,7 +80,7 @@ pub(in crate::naming) enum Suspicion {
 }
 
 impl Naming {
-    /// Notes a connection to this node that is about to replace saved or copied instances.
+    /// Notes a connection to this node that is about to replace saved or imported instances.
     pub(in crate::naming) fn begin_settling(
         &mut self,
         now: Millis,
@@ -90,10 +90,12 @@ impl Naming {
     ) {
         let last_known = &self.registry.last_known;
         // A two-way link retains the instances of every connection that ends, for its own grace period.
-        let is_copied =
-            |one: &Instance| last_known.seeds.lists(service, one) && !last_known.seeds.is_linked(service);
+        let is_imported = |one: &Instance| {
+            last_known.imported.lists(service, one) && !last_known.imported.is_linked(service)
+        };
         let is_connection = matches!(client, ClientId::Connection(_));
-        if is_connection && instances.iter().any(|one| last_known.is_saved(service, one) || is_copied(one)) {
+        if is_connection && instances.iter().any(|one| last_known.is_saved(service, one) || is_imported(one))
+        {
             self.retention.replacements.settling.insert(client.clone(), now);
         }
     }

@@ -1,8 +1,9 @@
-//! Keeps copied instances while their source is silent.
+//! Keeps imported instances while their source is silent.
 //!
 //! A link that cannot read its source sends nothing, like one that has stopped. Neither says anything about
-//! the providers. So during a migration, the copies of a two-way link outlast their lifetime until the source
-//! is listed again, but at most for the [source grace](crate::naming::NamingOptions::source_grace).
+//! the providers. So during a migration, the imported instances of a two-way link outlast their lifetime
+//! until the source is listed again, but at most for the [source
+//! grace](crate::naming::NamingOptions::source_grace).
 
 use crate::naming::Naming;
 use crate::time::Millis;
@@ -16,7 +17,8 @@ pub const SOURCE_GRACE: Millis = Millis::from_secs(3_600);
 pub(super) const SILENT_AFTER: Millis = Millis::from_secs(60);
 /// A source may return from a silence empty. Its providers get this long to register again.
 const REFILL_TIME: Millis = Millis::from_secs(60);
-/// Kept copies are renewed for this long at a time, so that they go soon after the end of a migration.
+/// Kept imported instances are renewed for this long at a time, so that they go soon after the end of a
+/// migration.
 const RENEWAL: Millis = Millis::from_secs(10);
 
 /// The time for which the source of a migration has not been listed.
@@ -42,7 +44,8 @@ pub(in crate::naming) struct SourceState {
     listed_at: Option<Millis>,
     /// The end of its last silence.
     returned_at: Option<Millis>,
-    /// Whether it is known that no migration is stored. A member loads the copies before its durable data.
+    /// Whether it is known that no migration is stored. A member loads the imported instances before its
+    /// durable data.
     has_no_migration: bool,
 }
 
@@ -81,28 +84,30 @@ impl Naming {
         source.listed_at = Some(now);
     }
 
-    /// Returns the time since the last listing, during a migration that has copied instances.
+    /// Returns the time since the last listing, during a migration that has imported instances.
     pub fn source_silence(&self, now: Millis) -> Option<SourceSilence> {
         let listed_at = self.retention.source.last_listing()?;
-        (self.registry.last_known.seeds.count() > 0).then(|| SourceSilence {
+        (self.registry.last_known.imported.count() > 0).then(|| SourceSilence {
             elapsed_millis: now.since(listed_at).0,
             remaining_millis: (listed_at + self.options.source_grace).since(now).0,
         })
     }
 
-    /// Returns until when the copies stay that the source has not omitted, whatever their lifetime.
-    pub(super) fn copies_kept_until(&self, now: Millis) -> Millis {
+    /// Returns until when the imported instances stay that the source has not omitted, whatever their
+    /// lifetime.
+    pub(super) fn imported_kept_until(&self, now: Millis) -> Millis {
         let source = &self.retention.source;
         let grace_end = source.silent_since(now).map(|since| since + self.options.source_grace);
         let refill_end = source.refilling_since(now).map(|since| since + REFILL_TIME);
         grace_end.or(refill_end).unwrap_or_default()
     }
 
-    pub(in crate::naming) fn expire_copies(&mut self, now: Millis) {
-        let renewed_until = self.copies_kept_until(now).min(now + RENEWAL);
-        for service in self.registry.last_known.seeds.expire(now, renewed_until, self.options.metadata_expiry)
+    pub(in crate::naming) fn expire_imported(&mut self, now: Millis) {
+        let renewed_until = self.imported_kept_until(now).min(now + RENEWAL);
+        for service in
+            self.registry.last_known.imported.expire(now, renewed_until, self.options.metadata_expiry)
         {
-            self.seeds_changed(now, &service);
+            self.imported_changed(now, &service);
         }
     }
 }

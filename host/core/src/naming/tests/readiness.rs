@@ -55,8 +55,8 @@ impl TestNode {
 
 /// Lists `copies` as the instances of another registry.
 fn copy(node: &mut TestNode, copies: &[Instance]) {
-    let lifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way: true };
-    node.step(|naming, now| naming.seed(now, &web(), copies.to_vec(), None, lifetime)).unwrap();
+    let lifetime = ImportLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way: true };
+    node.step(|naming, now| naming.import_instances(now, &web(), copies.to_vec(), None, lifetime)).unwrap();
 }
 
 #[test]

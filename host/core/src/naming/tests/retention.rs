@@ -17,17 +17,17 @@ fn end(node: &mut TestNode, number: u64) {
 }
 
 fn copy(node: &mut TestNode, ports: &[u16], two_way: bool) {
-    let lifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way };
+    let lifetime = ImportLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way };
     let instances = ports.iter().copied().map(at).collect();
     if two_way {
         node.step(Naming::record_listing);
     }
-    node.step(|naming, now| naming.seed(now, &web(), instances, Some(SOURCE), lifetime)).unwrap();
+    node.step(|naming, now| naming.import_instances(now, &web(), instances, Some(SOURCE), lifetime)).unwrap();
 }
 
 fn origin(node: &TestNode) -> (OriginKind, Option<u64>) {
     let origin = node.naming.explain(node.now, &web(), IP, 80).unwrap().origin;
-    assert_eq!(origin.source.as_deref(), (origin.kind == OriginKind::Copied).then_some(SOURCE));
+    assert_eq!(origin.source.as_deref(), (origin.kind == OriginKind::Imported).then_some(SOURCE));
     (origin.kind, origin.remaining_millis)
 }
 
@@ -44,7 +44,7 @@ fn nodes_without_client() -> [TestNode; 3] {
 #[test]
 fn instance_goes_when_its_origin_says() {
     let expected =
-        [(OriginKind::Retained, 60_000), (OriginKind::Retained, 45_000), (OriginKind::Copied, 120_000)];
+        [(OriginKind::Retained, 60_000), (OriginKind::Retained, 45_000), (OriginKind::Imported, 120_000)];
     for (mut node, (kind, end)) in nodes_without_client().into_iter().zip(expected) {
         node.run_to(end - 1_000);
         assert_eq!(origin(&node), (kind, Some(1_000)));
@@ -96,9 +96,9 @@ fn copies_of_a_silent_source_stay_until_the_grace_or_the_migration_ends() {
         let mut node = node();
         copy(&mut node, &[80, 81], true);
         copy(&mut node, &[80], true);
-        assert_eq!(origin(&node), (OriginKind::Copied, None));
+        assert_eq!(origin(&node), (OriginKind::Imported, None));
         node.run_to(600_000);
-        assert_eq!(origin(&node), (OriginKind::Copied, Some(3_000_000)));
+        assert_eq!(origin(&node), (OriginKind::Imported, Some(3_000_000)));
         let silence = SourceSilence { elapsed_millis: 600_000, remaining_millis: 3_000_000 };
         assert_eq!(node.naming.source_silence(node.now), Some(silence));
         node.naming.set_migrating(is_migrating);
@@ -122,7 +122,7 @@ fn source_that_returns_empty_has_a_minute_to_refill() {
             } else {
                 node.step(Naming::record_listing)
             }
-            assert_eq!(origin(&node), (OriginKind::Copied, Some(660_000 - at)));
+            assert_eq!(origin(&node), (OriginKind::Imported, Some(660_000 - at)));
         }
         node.run_to(660_000);
         assert_eq!(node.listed(), []);
@@ -146,9 +146,9 @@ fn member_that_starts_during_a_silence_keeps_the_copies_for_the_rest_of_the_grac
     copy(&mut running, &[80], true);
     running.run_to(600_000);
     started.run_to(600_000);
-    for records in running.naming.registry.last_known.seeds.page(running.now, None).unwrap().services {
-        started.step(|naming, now| naming.restore_seeds(now, records));
+    for records in running.naming.registry.last_known.imported.page(running.now, None).unwrap().services {
+        started.step(|naming, now| naming.restore_imported(now, records));
     }
     started.run_to(1_600_000);
-    assert_eq!(origin(&started), (OriginKind::Copied, Some(2_000_000)));
+    assert_eq!(origin(&started), (OriginKind::Imported, Some(2_000_000)));
 }

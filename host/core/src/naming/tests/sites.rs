@@ -200,7 +200,7 @@ fn persistent_service_and_one_with_roles_neither_serve_nor_get_copies() {
     let mut node = node();
     node.copy("east", EAST.map(at).into(), false);
     node.register_persistent(persistent(1));
-    assert!(node.serving().is_empty() && !node.published[&web()].has_site_copies());
+    assert!(node.serving().is_empty() && !node.published[&web()].has_site_instances());
 }
 
 #[test]
@@ -220,9 +220,9 @@ fn site_serves_only_its_own_working_instances_above_the_threshold() {
 fn copies_from_nacos_keep_callers_and_are_not_served() {
     let mut node = node();
     node.copy("east", EAST.map(at).into(), false);
-    let lifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way: true };
+    let lifetime = ImportLifetime { ttl: Millis(120_000), grace: Millis(7_000), two_way: true };
     for seeds in [vec![at(1), at(2)], vec![at(1)]] {
-        node.step(|naming, now| naming.seed(now, &web(), seeds, None, lifetime)).unwrap();
+        node.step(|naming, now| naming.import_instances(now, &web(), seeds, None, lifetime)).unwrap();
         assert_eq!((node.called(""), node.serving()), (vec![1, 2], vec![]));
     }
     let registered = node.naming.registrations(node.now, None).unwrap().services;

@@ -4,7 +4,7 @@ use super::fleet::shop;
 use super::invariants::{Invariant, assert_invariant};
 use super::{EPOCH, Event, InjectedBug, World};
 use muster_core::events::ServiceUpdate;
-use muster_core::naming::{InstanceQuery, SeedLifetime, ServiceSnapshot, SiteUpdate};
+use muster_core::naming::{ImportLifetime, InstanceQuery, ServiceSnapshot, SiteUpdate};
 use muster_core::sites::{Listing, SILENT_AFTER, Site};
 use muster_core::{Instance, Millis};
 
@@ -27,11 +27,11 @@ impl World {
             self.step(node, |_, _| ());
             let before = self.own_view(node);
             if self.has_bug(InjectedBug::ListsCopiesAsOwn) {
-                let lifetime = SeedLifetime { ttl: Millis(60_000), grace: Millis(0), two_way: false };
+                let lifetime = ImportLifetime { ttl: Millis(60_000), grace: Millis(0), two_way: false };
                 // The other invariants know no such instance.
                 let Some(sim_node) = &mut self.nodes[node] else { continue };
                 let now = Millis(EPOCH + self.now + sim_node.skew);
-                sim_node.naming.seed(now, &shop(), copies.clone(), None, lifetime).unwrap();
+                sim_node.naming.import_instances(now, &shop(), copies.clone(), None, lifetime).unwrap();
                 for effect in sim_node.naming.take_effects(now) {
                     if let muster_core::naming::Effect::Publish(list) = effect {
                         sim_node.published.insert(list.key.clone(), list);
@@ -69,7 +69,7 @@ impl World {
     pub(super) fn assert_no_copy_beside_a_working_instance(&self, node: usize, list: &ServiceSnapshot) {
         let query = InstanceQuery { enabled_only: true, ..InstanceQuery::default() };
         let gets_copies = list.select(&query).instances.iter().any(|one| one.ip == SITE_IP)
-            || (self.has_bug(InjectedBug::MixesCopies) && list.has_site_copies());
+            || (self.has_bug(InjectedBug::MixesCopies) && list.has_site_instances());
         let working = list.instances.iter().find(|one| {
             let process = self.fleet.process(one);
             // Without its heartbeats, a node cannot know that a process works.

@@ -10,7 +10,7 @@ use muster_api::import::{
 };
 use muster_api::reasons::ErrorReason;
 use muster_cluster::RequestKind;
-use muster_core::naming::{SeedError, SeedLifetime};
+use muster_core::naming::{ImportLifetime, InstanceImportError};
 use muster_core::{Instance, Millis, ServiceKey, ids, validate};
 use muster_protocols::async_handler;
 use muster_protocols::http::{self, Unchanged, V3};
@@ -52,7 +52,7 @@ fn skip(service: &ServiceKey, address: Option<&str>, code: &str, error: &dyn Err
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct SeedRequest {
     services: Vec<(ServiceKey, Vec<Instance>)>,
-    lifetime: SeedLifetime,
+    lifetime: ImportLifetime,
     #[serde(default)]
     source: Option<String>,
 }
@@ -64,7 +64,7 @@ pub(crate) struct SeedResponse {
     moved: usize,
     changed: bool,
     /// The services that it did not seed, by their position in the request.
-    refused: Vec<(usize, SeedError)>,
+    refused: Vec<(usize, InstanceImportError)>,
 }
 
 async fn put(call: &Call<'_>) -> HttpResult {
@@ -80,8 +80,8 @@ async fn put(call: &Call<'_>) -> HttpResult {
     let refused: BTreeMap<_, _> = responses().flat_map(|response| response.refused.iter().copied()).collect();
     skipped.extend(refused.into_iter().filter_map(|(index, error)| {
         let code = match error {
-            SeedError::Persistent => "persistent",
-            SeedError::Full => "full",
+            InstanceImportError::Persistent => "persistent",
+            InstanceImportError::Full => "full",
         };
         Some(skip(&request.services.get(index)?.0, None, code, &error))
     }));
@@ -109,7 +109,7 @@ async fn apply(
             naming.record_listing(now);
         }
         for (index, (service, instances)) in services.into_iter().enumerate() {
-            match naming.seed(now, &service, instances, source.as_deref(), lifetime) {
+            match naming.import_instances(now, &service, instances, source.as_deref(), lifetime) {
                 Ok(seeded) => {
                     response.listed += seeded.listed;
                     response.moved += seeded.moved;
@@ -178,7 +178,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
         }
         services.push((service, valid));
     }
-    let lifetime = SeedLifetime { ttl: Millis(ttl), grace: Millis(grace), two_way };
+    let lifetime = ImportLifetime { ttl: Millis(ttl), grace: Millis(grace), two_way };
     Ok((SeedRequest { services, lifetime, source: json.source }, skipped))
 }
 

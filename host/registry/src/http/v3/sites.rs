@@ -75,12 +75,12 @@ async fn copies(call: &Call<'_>, request: ListSiteCopies) -> Result<Vec<SiteCopy
         let services = match key {
             Some(key) => published.get(&key).map(|found| found.snapshot.clone()).into_iter().collect(),
             None => published.snapshots(|snapshot| {
-                snapshot.has_site_copies()
+                snapshot.has_site_instances()
                     && namespace_id.as_ref().is_none_or(|id| id == snapshot.key.namespace())
                     && principal.allows(Action::Read, &(&snapshot.key).into())
             }),
         };
-        let copies = services.iter().flat_map(|snapshot| snapshot.site_copies()).filter(|copy| {
+        let copies = services.iter().flat_map(|snapshot| snapshot.site_instances()).filter(|copy| {
             ip.as_ref().is_none_or(|ip| copy.instance.ip.eq_ignore_ascii_case(ip))
                 && port.is_none_or(|port| port == copy.instance.port)
         });

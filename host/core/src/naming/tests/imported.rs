@@ -1,15 +1,16 @@
-//! Instances seeded from another registry.
+//! Instances imported from another registry.
 
 use super::*;
 
-const LIFETIME: SeedLifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(10_000), two_way: false };
+const LIFETIME: ImportLifetime =
+    ImportLifetime { ttl: Millis(120_000), grace: Millis(10_000), two_way: false };
 
-fn try_seed(node: &mut TestNode, instances: Vec<Instance>) -> Result<Seeded, SeedError> {
-    node.step(|naming, now| naming.seed(now, &web(), instances, None, LIFETIME))
+fn try_import(node: &mut TestNode, instances: Vec<Instance>) -> Result<ImportSummary, InstanceImportError> {
+    node.step(|naming, now| naming.import_instances(now, &web(), instances, None, LIFETIME))
 }
 
-fn seed(node: &mut TestNode, ports: &[u16]) -> Seeded {
-    try_seed(node, ports.iter().copied().map(at).collect()).unwrap()
+fn import(node: &mut TestNode, ports: &[u16]) -> ImportSummary {
+    try_import(node, ports.iter().copied().map(at).collect()).unwrap()
 }
 
 fn ports(node: &TestNode) -> Vec<u16> {
@@ -24,15 +25,15 @@ fn connect(node: &mut TestNode, port: u16) -> ClientId {
 }
 
 #[test]
-fn omitted_seed_leaves_after_the_grace_period_and_subscribers_are_notified() {
+fn omitted_import_leaves_after_the_grace_period_and_subscribers_are_notified() {
     let mut node = node();
-    assert_eq!(seed(&mut node, &[80, 81]), Seeded { listed: 2, moved: 0, changed: true });
+    assert_eq!(import(&mut node, &[80, 81]), ImportSummary { listed: 2, moved: 0, changed: true });
     node.subscribe("");
     node.run_to(1_000);
-    assert!(!seed(&mut node, &[80, 81]).changed);
-    seed(&mut node, &[80]);
+    assert!(!import(&mut node, &[80, 81]).changed);
+    import(&mut node, &[80]);
     node.run_to(9_000);
-    seed(&mut node, &[]);
+    import(&mut node, &[]);
     node.run_to(10_999);
     assert_eq!(ports(&node), [80, 81]);
     node.run_to(11_000);
@@ -43,14 +44,14 @@ fn omitted_seed_leaves_after_the_grace_period_and_subscribers_are_notified() {
 }
 
 #[test]
-fn seeds_outlast_the_restart_hold_and_expire_after_the_last_refresh() {
+fn imported_outlast_the_restart_hold_and_expire_after_the_last_refresh() {
     let mut node = node();
     node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![at(80), at(81)])]));
-    seed(&mut node, &[80]);
+    import(&mut node, &[80]);
     assert_eq!(ports(&node), [80, 81]);
     node.run_to(100_000);
     assert_eq!(ports(&node), [80]);
-    seed(&mut node, &[80]);
+    import(&mut node, &[80]);
     node.run_to(219_999);
     assert_eq!((ports(&node), node.naming.counters().last_known), (vec![80], 1));
     assert!(node.naming.service_exists(&web()), "a seeded service and its metadata do not expire");
@@ -61,45 +62,45 @@ fn seeds_outlast_the_restart_hold_and_expire_after_the_last_refresh() {
 }
 
 #[test]
-fn provider_replaces_its_seed_and_does_not_come_back() {
+fn provider_replaces_its_import_and_does_not_come_back() {
     let mut node = node();
     let early = connect(&mut node, 80);
-    seed(&mut node, &[80, 81, 82]);
+    import(&mut node, &[80, 81, 82]);
     let late = connect(&mut node, 81);
     let moved = node.published[&web()].instances.iter().map(|instance| instance.metadata.get("at").is_some());
     assert_eq!(moved.collect::<Vec<_>>(), [true, true, false]);
     node.step(|naming, now| naming.disconnect(now, &early));
     node.step(|naming, now| naming.deregister(now, &late, &web()));
-    assert_eq!(seed(&mut node, &[80, 81, 82]), Seeded { listed: 1, moved: 2, changed: false });
+    assert_eq!(import(&mut node, &[80, 81, 82]), ImportSummary { listed: 1, moved: 2, changed: false });
     assert_eq!(ports(&node), [82]);
     // A provider may deregister here without having registered here.
     node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 82, true), &web()));
-    assert_eq!(seed(&mut node, &[80, 81, 82]).listed, 0);
+    assert_eq!(import(&mut node, &[80, 81, 82]).listed, 0);
     assert!(ports(&node).is_empty());
 }
 
 #[test]
 fn provider_that_returns_to_the_source_is_listed_again() {
     let mut node = node();
-    seed(&mut node, &[80, 81]);
+    import(&mut node, &[80, 81]);
     for port in [80, 81] {
         let client = connect(&mut node, port);
         node.step(|naming, now| naming.disconnect(now, &client));
     }
-    seed(&mut node, &[81]);
+    import(&mut node, &[81]);
     for (at, expected) in [(100_000, vec![80]), (200_000, vec![80]), (300_000, vec![80, 81])] {
         node.run_to(at);
-        seed(&mut node, &[80, 81]);
+        import(&mut node, &[80, 81]);
         assert_eq!(ports(&node), expected);
     }
 }
 
 #[test]
-fn persistent_service_is_not_seeded() {
+fn persistent_service_is_not_imported() {
     let mut node = node();
     node.register_persistent(at(80));
-    assert_eq!(try_seed(&mut node, vec![at(81)]), Err(SeedError::Persistent));
-    assert_eq!(seed(&mut node, &[]), Seeded::default());
+    assert_eq!(try_import(&mut node, vec![at(81)]), Err(InstanceImportError::Persistent));
+    assert_eq!(import(&mut node, &[]), ImportSummary::default());
     assert_eq!(ports(&node), [80]);
 }
 
@@ -108,15 +109,15 @@ fn memory_is_bounded() {
     let mut node = node();
     let large = with(0, &[("a", &"x".repeat(1 << 20))]);
     let many = |count: u16| (0..count).map(|port| Instance { port, ..large.clone() }).collect();
-    seed(&mut node, &[8080]);
-    assert_eq!(try_seed(&mut node, many(256)), Err(SeedError::Full));
+    import(&mut node, &[8080]);
+    assert_eq!(try_import(&mut node, many(256)), Err(InstanceImportError::Full));
     assert_eq!(ports(&node), [8080]);
 }
 
-fn seed_two_way(node: &mut TestNode, ports: &[u16]) {
+fn import_two_way(node: &mut TestNode, ports: &[u16]) {
     let (instances, lifetime) =
-        (ports.iter().copied().map(at).collect(), SeedLifetime { two_way: true, ..LIFETIME });
-    node.step(|naming, now| naming.seed(now, &web(), instances, None, lifetime)).unwrap();
+        (ports.iter().copied().map(at).collect(), ImportLifetime { two_way: true, ..LIFETIME });
+    node.step(|naming, now| naming.import_instances(now, &web(), instances, None, lifetime)).unwrap();
 }
 
 /// Returns the ports of the registered and of the departed instances.
@@ -128,9 +129,9 @@ fn registrations(node: &mut TestNode) -> [Vec<u16>; 2] {
 #[test]
 fn two_way_keeps_a_lost_provider_until_the_source_lists_it_and_drops_a_deregistered_one() {
     let mut node = node();
-    seed_two_way(&mut node, &[80, 81, 82, 83]);
+    import_two_way(&mut node, &[80, 81, 82, 83]);
     let [moving, crashing, stopping] = [80, 81, 82].map(|port| connect(&mut node, port));
-    seed_two_way(&mut node, &[83]);
+    import_two_way(&mut node, &[83]);
     assert_eq!(registrations(&mut node).map(|all| all.len()), [3, 0]);
     node.step(|naming, now| naming.disconnect(now, &moving));
     node.step(|naming, now| naming.disconnect(now, &crashing));
@@ -138,7 +139,7 @@ fn two_way_keeps_a_lost_provider_until_the_source_lists_it_and_drops_a_deregiste
     assert_eq!(ports(&node), [80, 81, 83]);
     assert_eq!(registrations(&mut node), [vec![], vec![80, 81]]);
     node.run_to(4_000);
-    seed_two_way(&mut node, &[80, 83]);
+    import_two_way(&mut node, &[80, 83]);
     assert_eq!(registrations(&mut node), [vec![], vec![81]]);
     node.run_to(10_000);
     assert_eq!(ports(&node), [80, 83]);
@@ -147,17 +148,17 @@ fn two_way_keeps_a_lost_provider_until_the_source_lists_it_and_drops_a_deregiste
 #[test]
 fn two_way_hides_a_leftover_but_not_a_provider_that_has_returned() {
     let mut node = node();
-    seed_two_way(&mut node, &[80, 81]);
+    import_two_way(&mut node, &[80, 81]);
     let clients = [80, 81].map(|port| connect(&mut node, port));
-    seed_two_way(&mut node, &[81]);
-    seed_two_way(&mut node, &[80, 81]);
+    import_two_way(&mut node, &[81]);
+    import_two_way(&mut node, &[80, 81]);
     assert_eq!(ports(&node), [80, 81], "each is listed once");
     for client in clients {
         node.step(|naming, now| naming.deregister_at(now, &client, &web(), Some((IP, 80))));
     }
     assert_eq!(ports(&node), [80]);
     node.run_to(25_000);
-    seed_two_way(&mut node, &[80, 81]);
+    import_two_way(&mut node, &[80, 81]);
     assert_eq!(ports(&node), [80, 81], "the source would have dropped a leftover by now");
 }
 
@@ -187,11 +188,11 @@ fn drained() -> Instance {
 }
 
 #[test]
-fn values_that_only_the_seed_has_become_overrides_even_if_the_first_proposal_fails() {
+fn values_that_only_the_import_has_become_overrides_even_if_the_first_proposal_fails() {
     let mut node = node();
     // The first tick starts the periodic sweep.
     node.step(Naming::tick);
-    try_seed(&mut node, vec![drained()]).unwrap();
+    try_import(&mut node, vec![drained()]).unwrap();
     node.drops_proposals = true;
     assert_eq!(register(&mut node, with(80, &[("version", "1")])), drained());
     node.drops_proposals = false;
@@ -219,7 +220,7 @@ fn own_values_of_a_client_do_not_become_overrides() {
     for (refreshes, registered) in cases {
         let mut node = node();
         for instances in refreshes {
-            try_seed(&mut node, instances.to_vec()).unwrap();
+            try_import(&mut node, instances.to_vec()).unwrap();
         }
         assert_eq!(register(&mut node, registered.clone()), registered);
         assert_eq!(register(&mut node, at(80)), at(80));
@@ -237,12 +238,12 @@ fn operators_values_outlast_a_restart_for_as_long_as_in_nacos() {
         let mut node = node();
         for at in [0, 100_000, 200_000, 300_000] {
             node.run_to(at);
-            try_seed(&mut node, vec![if at < drained_at { started("1") } else { drained("1") }]).unwrap();
+            try_import(&mut node, vec![if at < drained_at { started("1") } else { drained("1") }]).unwrap();
         }
         node.run_to(400_000);
-        seed(&mut node, &[]);
+        import(&mut node, &[]);
         node.run_to(410_000);
-        assert_eq!((seed(&mut node, &[]), ports(&node)), (Seeded::default(), vec![]));
+        assert_eq!((import(&mut node, &[]), ports(&node)), (ImportSummary::default(), vec![]));
         node.run_to(registered_at);
         assert_eq!(register(&mut node, started("2")), expected);
     }

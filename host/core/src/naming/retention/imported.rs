@@ -1,15 +1,18 @@
-//! Seeds store the instances that are [copied](super) from another registry, until their
+//! The instances that are [imported](super) from another registry, until their
 //! providers move over.
 //!
 //! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
-//! extends. A seed whose provider has registered here is kept but hidden, so that it does not come back when
-//! the provider deregisters while the source still lists it.
+//! extends. An imported instance whose provider has registered here is kept but hidden, so that it does not
+//! come back when the provider deregisters while the source still lists it.
 //!
-//! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a
-//! leftover, and a provider whose connection ends becomes a seed until the source has had time to list it.
+//! In a two-way link, providers also move to the source. An imported instance is then hidden only while it
+//! may be a leftover, and a provider whose connection ends becomes an imported instance until the source has
+//! had time to list it.
 
 use super::source::SILENT_AFTER;
-use crate::cluster::message::{MAX_INSTANCES, ProviderLocation, SeedPage, SeedRecord, SeededRecords};
+use crate::cluster::message::{
+    ImportedPage, ImportedRecord, ImportedService, MAX_INSTANCES, ProviderLocation,
+};
 use crate::hash::HashSet;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -20,9 +23,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Maximum estimated size of all seeds.
+/// Maximum estimated size of all imported instances.
 const MAX_BYTES: usize = 256 << 20;
-/// Estimated size of a seed or a service, without its text.
+/// Estimated size of an imported instance or a service, without its text.
 const ENTRY_BYTES: usize = 256;
 /// If the source still lists a provider this long after it was last registered here, it has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
@@ -32,13 +35,13 @@ const LEFTOVER_FOR: Millis = Millis::from_secs(25);
 /// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.
 /// Source: the default grace period of a Kubernetes pod.
 const SHUTDOWN_WINDOW: Millis = Millis::from_secs(30);
-/// The same for a provider that stayed away until its seed expired.
+/// The same for a provider that stayed away until its imported instance expired.
 /// That one has surely restarted, perhaps after draining itself for long.
 const RESTART_WINDOW: Millis = Millis::from_secs(300);
 
-/// Expiry times of seeds.
+/// Expiry times of imported instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeedLifetime {
+pub struct ImportLifetime {
     /// After the last refresh.
     pub ttl: Millis,
     /// After a refresh that omits them. A provider leaves the source before it registers here.
@@ -51,38 +54,38 @@ pub struct SeedLifetime {
 /// The context of a refresh.
 pub(in crate::naming) struct Listing<'a> {
     pub source: Option<ArcStr>,
-    pub lifetime: SeedLifetime,
+    pub lifetime: ImportLifetime,
     /// The addresses that are registered here.
     pub registered: HashSet<(&'a str, u16)>,
-    /// The omission of a seed that was last listed before this time means nothing yet.
+    /// The omission of an imported instance that was last listed before this time means nothing yet.
     pub refilling_since: Option<Millis>,
 }
 
-/// The seeds of a service after a refresh.
+/// The imported instances of a service after a refresh.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seeded {
-    /// Seeds that are listed.
+pub struct ImportSummary {
+    /// Imported instances that are listed.
     pub listed: usize,
-    /// Seeds that are hidden because their providers have registered here.
+    /// Imported instances that are hidden because their providers have registered here.
     pub moved: usize,
     /// Whether the refresh added, changed or omitted a listed instance.
     pub changed: bool,
 }
 
-/// Why a service was not seeded.
+/// Why a service was not imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "lowercase")]
-pub enum SeedError {
+pub enum InstanceImportError {
     /// The service holds persistent instances.
     #[error("the service is persistent here")]
     Persistent,
-    /// The seeds would take too much memory.
+    /// The imported instances would take too much memory.
     #[error("the seeds would exceed {} MiB", MAX_BYTES >> 20)]
     Full,
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::naming) struct Seed {
+pub(in crate::naming) struct ImportedInstance {
     pub instance: Arc<Instance>,
     /// The name that the link gave its source.
     pub source: Option<ArcStr>,
@@ -102,7 +105,7 @@ pub(in crate::naming) struct Seed {
     recent_until: Option<Millis>,
 }
 
-impl Seed {
+impl ImportedInstance {
     fn new(instance: Arc<Instance>, expires: Millis, location: ProviderLocation, now: Millis) -> Self {
         Self {
             instance,
@@ -143,10 +146,10 @@ impl Seed {
         if is_same { self.recent_until } else { Some(now + RESTART_WINDOW) }
     }
 
-    /// Returns the seed for another member's record.
+    /// Returns the imported instance for another member's record.
     /// One that a refresh has already brought only gains the last change.
-    fn restored(known: Option<Self>, record: SeedRecord, now: Millis) -> Self {
-        let SeedRecord { instance, remaining, location, is_omitted, recent_for, source, age } = record;
+    fn restored(known: Option<Self>, record: ImportedRecord, now: Millis) -> Self {
+        let ImportedRecord { instance, remaining, location, is_omitted, recent_for, source, age } = record;
         let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
         let recent_until = recent_for.map(|time| omitted.unwrap_or(now) + time);
         let sent = Self {
@@ -160,12 +163,12 @@ impl Seed {
         Self { recent_until: known.recent_until.max(sent.recent_until_for(&known.instance, now)), ..known }
     }
 
-    /// Returns the seed for an instance that the source lists.
+    /// Returns the imported instance for an instance that the source lists.
     fn refreshed(
         known: Option<&Self>,
         instance: Instance,
         is_registered: bool,
-        lifetime: SeedLifetime,
+        lifetime: ImportLifetime,
         now: Millis,
     ) -> Self {
         let moved = known.filter(|known| known.location == ProviderLocation::Moved);
@@ -198,7 +201,7 @@ pub(in crate::naming) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
     (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
-type SeedMap = BTreeMap<OwnedInstanceKey, Seed>;
+type ImportedMap = BTreeMap<OwnedInstanceKey, ImportedInstance>;
 
 /// A two-way link that covers a service.
 #[derive(Clone, Copy, Debug)]
@@ -208,76 +211,76 @@ struct Link {
 }
 
 #[derive(Debug)]
-pub(in crate::naming) struct SeededService {
-    seeds: SeedMap,
+pub(in crate::naming) struct ServiceImports {
+    imported: ImportedMap,
     link: Option<Link>,
     listed: usize,
     bytes: usize,
     next_expiry: Millis,
 }
 
-/// The seeds of all services.
+/// The imported instances of all services.
 #[derive(Debug, Default)]
-pub(in crate::naming) struct Seeds {
-    services: BTreeMap<ServiceKey, SeededService>,
+pub(in crate::naming) struct ImportedInstances {
+    services: BTreeMap<ServiceKey, ServiceImports>,
     expiries: BTreeSet<(Millis, ServiceKey)>,
     bytes: usize,
 }
 
-fn listed(seeds: &SeedMap) -> impl Iterator<Item = &Seed> {
-    seeds.values().filter(|seed| seed.is_listed())
+fn listed(imported: &ImportedMap) -> impl Iterator<Item = &ImportedInstance> {
+    imported.values().filter(|import| import.is_listed())
 }
 
-fn seed_size(Seed { instance, .. }: &Seed) -> usize {
+fn import_size(ImportedInstance { instance, .. }: &ImportedInstance) -> usize {
     let metadata: usize = instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 8).sum();
     let id = instance.id.as_ref().map_or(0, |id| id.len());
     ENTRY_BYTES + instance.ip.len() + instance.cluster.len() + id + metadata
 }
 
-fn size(service: &ServiceKey, seeds: &SeedMap) -> usize {
+fn size(service: &ServiceKey, imported: &ImportedMap) -> usize {
     let name = service.namespace().len() + service.as_grouped().len();
-    ENTRY_BYTES + name + seeds.values().map(seed_size).sum::<usize>()
+    ENTRY_BYTES + name + imported.values().map(import_size).sum::<usize>()
 }
 
-impl Seeds {
+impl ImportedInstances {
     pub(in crate::naming) fn count(&self) -> usize {
         self.services.values().map(|service| service.listed).sum()
     }
 
-    /// Returns whether `service` has a listed seed.
+    /// Returns whether `service` has a listed imported instance.
     pub(in crate::naming) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.services.get(service).is_some_and(|service| service.listed > 0)
     }
 
-    /// Returns whether a seed is listed for `instance`.
+    /// Returns whether an imported instance is listed for `instance`.
     pub(in crate::naming) fn lists(&self, service: &ServiceKey, instance: &Instance) -> bool {
-        let seed = self.services.get(service).and_then(|all| all.seeds.get(&instance_key(instance)));
-        seed.is_some_and(Seed::is_listed)
+        let import = self.services.get(service).and_then(|all| all.imported.get(&instance_key(instance)));
+        import.is_some_and(ImportedInstance::is_listed)
     }
 
-    pub(in crate::naming) fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
-        self.services.get(service).into_iter().flat_map(|service| listed(&service.seeds))
+    pub(in crate::naming) fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &ImportedInstance> {
+        self.services.get(service).into_iter().flat_map(|service| listed(&service.imported))
     }
 
     pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.listed(service).map(|seed| &seed.instance)
+        self.listed(service).map(|import| &import.instance)
     }
 
-    /// Returns the copied instances that have no remaining time.
+    /// Returns the imported instances that have no remaining time.
     pub(in crate::naming) fn current(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.listed(service).filter(|seed| seed.is_current()).map(|seed| &seed.instance)
+        self.listed(service).filter(|import| import.is_current()).map(|import| &import.instance)
     }
 
     /// Returns the other listed instances.
     pub(in crate::naming) fn expiring(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.listed(service).filter(|seed| !seed.is_current()).map(|seed| &seed.instance)
+        self.listed(service).filter(|import| !import.is_current()).map(|import| &import.instance)
     }
 
     /// Returns the instances whose providers may be on their way to the source.
     pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service)
-            .filter(|seed| seed.location == ProviderLocation::Departed)
-            .map(|seed| &seed.instance)
+            .filter(|import| import.location == ProviderLocation::Departed)
+            .map(|import| &import.instance)
     }
 
     /// Returns what the source has for `registered`, if its provider comes from there and did
@@ -287,17 +290,17 @@ impl Seeds {
         service: &ServiceKey,
         registered: &Instance,
     ) -> Option<&Instance> {
-        let seed = self.services.get(service)?.seeds.get(&instance_key(registered))?;
-        let window = match seed.location {
+        let import = self.services.get(service)?.imported.get(&instance_key(registered))?;
+        let window = match import.location {
             ProviderLocation::Remote => SHUTDOWN_WINDOW,
             ProviderLocation::Expired => RESTART_WINDOW,
             ProviderLocation::Moved | ProviderLocation::Shared | ProviderLocation::Departed => return None,
         };
-        let has_drained_itself = seed
+        let has_drained_itself = import
             .omitted
-            .zip(seed.recent_until)
+            .zip(import.recent_until)
             .is_some_and(|(left, until)| left + (RESTART_WINDOW - window) < until);
-        (!has_drained_itself).then_some(&seed.instance)
+        (!has_drained_itself).then_some(&import.instance)
     }
 
     pub(in crate::naming) fn next_expiry(&self) -> Option<Millis> {
@@ -311,42 +314,44 @@ impl Seeds {
         service: &ServiceKey,
         instances: Vec<Instance>,
         Listing { source, lifetime, registered, refilling_since }: Listing<'_>,
-    ) -> Result<Seeded, SeedError> {
+    ) -> Result<ImportSummary, InstanceImportError> {
         let previous = self.services.get(service);
-        let mut seeds = previous.map(|previous| previous.seeds.clone()).unwrap_or_default();
-        for seed in seeds.values_mut().filter(|seed| seed.location != ProviderLocation::Expired) {
-            if seed.is_at_source() && refilling_since.is_some_and(|since| seed.listed_at < since) {
+        let mut imported = previous.map(|previous| previous.imported.clone()).unwrap_or_default();
+        for import in imported.values_mut().filter(|import| import.location != ProviderLocation::Expired) {
+            if import.is_at_source() && refilling_since.is_some_and(|since| import.listed_at < since) {
                 continue;
             }
-            seed.expires = seed.expires.min(now + lifetime.grace);
-            seed.omitted.get_or_insert(now);
-            if seed.location == ProviderLocation::Shared {
-                seed.location = ProviderLocation::Moved;
-                seed.moved = now;
+            import.expires = import.expires.min(now + lifetime.grace);
+            import.omitted.get_or_insert(now);
+            if import.location == ProviderLocation::Shared {
+                import.location = ProviderLocation::Moved;
+                import.moved = now;
             }
         }
         for instance in instances {
             let key = instance_key(&instance);
             let instance = Instance { ephemeral: true, ..instance };
             let is_registered = registered.contains(&(instance.ip.as_str(), instance.port));
-            let known = previous.and_then(|previous| previous.seeds.get(&key));
-            let seed = Seed::refreshed(known, instance, is_registered, lifetime, now);
-            seeds.insert(key, Seed { source: source.clone(), ..seed });
+            let known = previous.and_then(|previous| previous.imported.get(&key));
+            let import = ImportedInstance::refreshed(known, instance, is_registered, lifetime, now);
+            imported.insert(key, ImportedInstance { source: source.clone(), ..import });
         }
-        if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &seeds) > MAX_BYTES {
-            return Err(SeedError::Full);
+        if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &imported) > MAX_BYTES {
+            return Err(InstanceImportError::Full);
         }
-        let moved = seeds.values().filter(|seed| seed.location == ProviderLocation::Moved).count();
-        let shown = |seed: &Seed| (seed.instance.clone(), seed.location, seed.is_current());
-        let changed = !listed(&seeds).map(shown).eq(self.listed(service).map(shown));
-        let seeded = Seeded { listed: listed(&seeds).count(), moved, changed };
+        let moved = imported.values().filter(|import| import.location == ProviderLocation::Moved).count();
+        let shown =
+            |import: &ImportedInstance| (import.instance.clone(), import.location, import.is_current());
+        let changed = !listed(&imported).map(shown).eq(self.listed(service).map(shown));
+        let summary = ImportSummary { listed: listed(&imported).count(), moved, changed };
         self.remove(service);
         let link = lifetime.two_way.then_some(Link { expires: now + lifetime.ttl, grace: lifetime.grace });
-        self.insert(service, seeds, link);
-        Ok(seeded)
+        self.insert(service, imported, link);
+        Ok(summary)
     }
 
-    /// Hides the seeds at `ip:port`, and returns those that were listed. A shared seed stays.
+    /// Hides the imported instances at `ip:port`, and returns those that were listed. A shared imported
+    /// instance stays.
     pub(in crate::naming) fn mark_moved(
         &mut self,
         now: Millis,
@@ -356,17 +361,18 @@ impl Seeds {
     ) -> Vec<Arc<Instance>> {
         let Some(service) = self.services.get_mut(service) else { return Vec::new() };
         let from: OwnedInstanceKey = (ip.into(), port, ArcStr::new());
-        let at_address = service.seeds.range_mut(from..).take_while(|(key, _)| key.0 == ip && key.1 == port);
+        let at_address =
+            service.imported.range_mut(from..).take_while(|(key, _)| key.0 == ip && key.1 == port);
         let mut hidden = Vec::new();
-        for (_, seed) in at_address {
-            match seed.location {
+        for (_, import) in at_address {
+            match import.location {
                 ProviderLocation::Remote | ProviderLocation::Departed => {
-                    seed.location = ProviderLocation::Moved;
-                    seed.moved = now;
-                    hidden.push(seed.instance.clone());
+                    import.location = ProviderLocation::Moved;
+                    import.moved = now;
+                    hidden.push(import.instance.clone());
                 }
-                ProviderLocation::Expired => (seed.location, seed.moved) = (ProviderLocation::Moved, now),
-                ProviderLocation::Moved if service.link.is_none() => seed.moved = now,
+                ProviderLocation::Expired => (import.location, import.moved) = (ProviderLocation::Moved, now),
+                ProviderLocation::Moved if service.link.is_none() => import.moved = now,
                 ProviderLocation::Moved | ProviderLocation::Shared => {}
             }
         }
@@ -390,14 +396,16 @@ impl Seeds {
         let Some(link) = service.link else { return };
         let id = instance_key(&instance);
         let expires = now + link.grace;
-        let seed =
-            Seed { omitted: Some(now), ..Seed::new(instance, expires, ProviderLocation::Departed, now) };
-        let hidden = service.seeds.get(&id);
-        let added = seed_size(&seed);
-        if hidden.is_some_and(Seed::is_listed) || self.bytes + added > MAX_BYTES {
+        let import = ImportedInstance {
+            omitted: Some(now),
+            ..ImportedInstance::new(instance, expires, ProviderLocation::Departed, now)
+        };
+        let hidden = service.imported.get(&id);
+        let added = import_size(&import);
+        if hidden.is_some_and(ImportedInstance::is_listed) || self.bytes + added > MAX_BYTES {
             return;
         }
-        let removed = service.seeds.insert(id, seed).as_ref().map_or(0, seed_size);
+        let removed = service.imported.insert(id, import).as_ref().map_or(0, import_size);
         service.listed += 1;
         service.bytes = service.bytes + added - removed;
         self.bytes = self.bytes + added - removed;
@@ -406,56 +414,58 @@ impl Seeds {
         self.expiries.insert((service.next_expiry, key.clone()));
     }
 
-    /// Returns the seeds of the services that follow `after`, for a member that starts.
-    pub(in crate::naming) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<SeedPage> {
+    /// Returns the imported instances of the services that follow `after`, for a member that starts.
+    pub(in crate::naming) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<ImportedPage> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.services.range::<ServiceKey, _>((start, Bound::Unbounded)).peekable();
         let mut services = Vec::new();
         let mut weight = 0;
-        while let Some((key, SeededService { seeds, link, .. })) = rest.next_if(|_| weight < MAX_INSTANCES) {
-            weight += 1 + seeds.len();
-            let record = |seed: &Seed| SeedRecord {
-                instance: seed.instance.clone(),
-                remaining: seed.expires.since(now),
-                location: seed.location,
-                is_omitted: seed.omitted.is_some(),
-                source: seed.source.clone(),
-                age: now.since(seed.listed_at),
-                recent_for: seed.recent_until.map(|until| until.since(seed.omitted.unwrap_or(now))),
+        while let Some((key, ServiceImports { imported, link, .. })) =
+            rest.next_if(|_| weight < MAX_INSTANCES)
+        {
+            weight += 1 + imported.len();
+            let record = |import: &ImportedInstance| ImportedRecord {
+                instance: import.instance.clone(),
+                remaining: import.expires.since(now),
+                location: import.location,
+                is_omitted: import.omitted.is_some(),
+                source: import.source.clone(),
+                age: now.since(import.listed_at),
+                recent_for: import.recent_until.map(|until| until.since(import.omitted.unwrap_or(now))),
             };
             let link = link.map(|link| (link.expires.since(now), link.grace));
-            services.push(SeededRecords {
+            services.push(ImportedService {
                 service: key.clone(),
-                seeds: seeds.values().map(record).collect(),
+                imported: imported.values().map(record).collect(),
                 link,
             });
         }
-        (!services.is_empty()).then(|| SeedPage { services, has_more: rest.peek().is_some() })
+        (!services.is_empty()).then(|| ImportedPage { services, has_more: rest.peek().is_some() })
     }
 
-    /// Takes another member's seeds of a service.
-    pub(in crate::naming) fn restore(&mut self, now: Millis, records: SeededRecords) {
-        let SeededRecords { service, seeds: records, link } = records;
+    /// Takes another member's imported instances of a service.
+    pub(in crate::naming) fn restore(&mut self, now: Millis, records: ImportedService) {
+        let ImportedService { service, imported: records, link } = records;
         let known = self.services.get(&service);
-        let mut seeds = known.map(|known| known.seeds.clone()).unwrap_or_default();
+        let mut imported = known.map(|known| known.imported.clone()).unwrap_or_default();
         for record in records {
             let key = instance_key(&record.instance);
-            let seed = Seed::restored(seeds.remove(&key), record, now);
-            seeds.insert(key, seed);
+            let import = ImportedInstance::restored(imported.remove(&key), record, now);
+            imported.insert(key, import);
         }
-        if self.bytes - known.map_or(0, |known| known.bytes) + size(&service, &seeds) <= MAX_BYTES {
+        if self.bytes - known.map_or(0, |known| known.bytes) + size(&service, &imported) <= MAX_BYTES {
             self.remove(&service);
             self.insert(
                 &service,
-                seeds,
+                imported,
                 link.map(|(remaining, grace)| Link { expires: now + remaining, grace }),
             );
         }
     }
 
-    /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's
-    /// providers are kept hidden for `retention`, as operators' values outlast a restart in either registry.
-    /// What a two-way link has not omitted lasts at least until `renewed_until`.
+    /// Removes the expired imported instances, and returns the services whose lists changed. Those of the
+    /// source's providers are kept hidden for `retention`, as operators' values outlast a restart in either
+    /// registry. What a two-way link has not omitted lasts at least until `renewed_until`.
     pub(in crate::naming) fn expire(
         &mut self,
         now: Millis,
@@ -466,42 +476,43 @@ impl Seeds {
         while let Some((_, key)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
             let Some(mut service) = self.remove(&key) else { break };
             let mut has_gone_stale = false;
-            service.seeds.retain(|_, seed| {
-                if seed.is_current() && now.since(seed.listed_at) >= SILENT_AFTER {
-                    seed.is_stale = true;
+            service.imported.retain(|_, import| {
+                if import.is_current() && now.since(import.listed_at) >= SILENT_AFTER {
+                    import.is_stale = true;
                     has_gone_stale = true;
                 }
-                if let Some(link) = service.link.as_mut().filter(|_| seed.is_at_source()) {
-                    seed.expires = seed.expires.max(renewed_until);
+                if let Some(link) = service.link.as_mut().filter(|_| import.is_at_source()) {
+                    import.expires = import.expires.max(renewed_until);
                     link.expires = link.expires.max(renewed_until);
                 }
-                if seed.expires <= now && seed.location == ProviderLocation::Remote {
-                    seed.location = ProviderLocation::Expired;
-                    seed.expires = seed.expires + retention;
+                if import.expires <= now && import.location == ProviderLocation::Remote {
+                    import.location = ProviderLocation::Expired;
+                    import.expires = import.expires + retention;
                 }
-                seed.expires > now
+                import.expires > now
             });
-            let has_changed = has_gone_stale || listed(&service.seeds).count() != service.listed;
-            self.insert(&key, service.seeds, service.link.filter(|link| link.expires > now));
+            let has_changed = has_gone_stale || listed(&service.imported).count() != service.listed;
+            self.insert(&key, service.imported, service.link.filter(|link| link.expires > now));
             changed.extend(has_changed.then_some(key));
         }
         changed
     }
 
-    pub(in crate::naming) fn remove(&mut self, key: &ServiceKey) -> Option<SeededService> {
+    pub(in crate::naming) fn remove(&mut self, key: &ServiceKey) -> Option<ServiceImports> {
         let service = self.services.remove(key)?;
         self.expiries.remove(&(service.next_expiry, key.clone()));
         self.bytes -= service.bytes;
         Some(service)
     }
 
-    fn insert(&mut self, key: &ServiceKey, seeds: SeedMap, link: Option<Link>) {
-        let expiries = seeds.values().map(Seed::next_change).chain(link.map(|link| link.expires));
+    fn insert(&mut self, key: &ServiceKey, imported: ImportedMap, link: Option<Link>) {
+        let expiries =
+            imported.values().map(ImportedInstance::next_change).chain(link.map(|link| link.expires));
         let Some(next_expiry) = expiries.min() else { return };
-        let listed = listed(&seeds).count();
-        let bytes = size(key, &seeds);
+        let listed = listed(&imported).count();
+        let bytes = size(key, &imported);
         self.bytes += bytes;
         self.expiries.insert((next_expiry, key.clone()));
-        self.services.insert(key.clone(), SeededService { seeds, link, listed, bytes, next_expiry });
+        self.services.insert(key.clone(), ServiceImports { imported, link, listed, bytes, next_expiry });
     }
 }
