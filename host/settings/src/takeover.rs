@@ -150,7 +150,7 @@ mod tests {
             config.encryption = { keys = "secret:new key, ${secret.old}, literal", match = ["prod:*:*"] }
             [access]
             clients = "open"
-            token-life = "1h"
+            token-ttl = "1h"
             [access.ldap]
             urls = ["ldaps://a"]
             base = "dc=example"
