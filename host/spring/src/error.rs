@@ -26,7 +26,7 @@ impl fmt::Display for ContentSyntaxError {
     }
 }
 
-/// A syntax error or a warning at a byte offset. The message never quotes the content, which may hold secrets.
+/// An error or a warning at a byte offset. The message never quotes the content, which may hold secrets.
 #[derive(Debug)]
 pub struct OffsetError {
     offset: usize,

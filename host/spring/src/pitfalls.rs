@@ -1,6 +1,6 @@
 //! Text that is valid, but that Spring almost certainly reads otherwise than its author meant.
 //!
-//! Such text comes from chats, wikis and input methods. Each function returns a warning, which never quotes it.
+//! Such text comes from chats, wikis and input methods. The warnings never quote it.
 
 const UNUSUAL_SPACE: &str =
     "a no-break or full-width space is part of the key or value; use an ordinary space";

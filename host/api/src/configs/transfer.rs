@@ -23,7 +23,7 @@ types! {
 
     /// Import a ZIP archive, which is the field `file` of the body.
     ///
-    /// A configuration that is overwritten keeps the description, tags and application that the archive lacks.
+    /// An overwritten configuration keeps the description, tags and application that the archive lacks.
     /// A rejected import has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
     pub struct ImportConfigs {
         /// The target. Default: `public`.
