@@ -1,7 +1,6 @@
 //! Facts of health checks that are published as instance metadata or exported as metrics.
 
 use crate::metadata::Metadata;
-use crate::roles::Role;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
@@ -50,44 +49,6 @@ pub fn is_reserved(key: &str) -> bool {
 /// Returns whether `metadata` has a reserved key.
 pub fn has_reserved(metadata: &Metadata) -> bool {
     metadata.iter().any(|(key, _)| is_reserved(key))
-}
-
-/// The facts of an instance as they are stored and rendered. This is the only reader of their reserved keys.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PublishedFacts<'a>(&'a Metadata);
-
-impl<'a> PublishedFacts<'a> {
-    /// Reads the facts of an overlay, or those in the metadata of a listed instance.
-    pub(crate) const fn new(metadata: &'a Metadata) -> Self {
-        Self(metadata)
-    }
-
-    /// Returns the values that the check has reported, by metadata key.
-    pub(crate) fn values(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.0.iter().filter(|(key, _)| key.starts_with(FACT_PREFIX))
-    }
-
-    /// Returns the role in the words of the check.
-    pub(crate) fn role_name(self) -> Option<&'a str> {
-        self.0.get(KEY_ROLE)
-    }
-
-    pub(crate) fn role(self) -> Option<Role> {
-        Role::parse(self.role_name()?)
-    }
-
-    /// Returns the role in which the instance has failed, in the words of the check, or [`UNKNOWN_ROLE`].
-    pub(crate) fn rejected_role_name(self) -> Option<&'a str> {
-        self.0.get(KEY_REJECTED_ROLE)
-    }
-
-    pub(crate) fn rejected_role(self) -> Option<Role> {
-        Role::parse(self.rejected_role_name()?)
-    }
-
-    pub(crate) fn is_stale(self) -> bool {
-        self.0.get(KEY_STALE).is_some()
-    }
 }
 
 /// Returns whether a service with this metadata declares that it has one primary.

@@ -43,8 +43,8 @@ pub struct Instance {
     pub cluster: ArcStr,
     /// Load-balancing weight, 0.0 to 10000.0.
     pub weight: f64,
-    /// The health that its client, its heartbeats or an operator report. The check of a persistent instance sets
-    /// it too.
+    /// The health that its client, its heartbeats or an operator report. The check of a persistent instance
+    /// sets it too.
     pub healthy: bool,
     /// False hides it from queries and pushes.
     pub enabled: bool,

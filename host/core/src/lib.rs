@@ -37,6 +37,7 @@ pub mod persist;
 pub mod plugin;
 pub mod plugin_failure;
 pub mod primary;
+mod published_facts;
 pub mod readiness;
 pub mod retirement;
 pub mod roles;

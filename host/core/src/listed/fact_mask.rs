@@ -1,8 +1,8 @@
 //! Local corrections of committed facts that this node cannot vouch for. They need no quorum, and are neither
 //! stored nor replicated.
 
-use super::status::{FactAge, Findings, ListedRole};
-use crate::facts::PublishedFacts;
+use super::inputs::{FactAge, ListedRole, StatusInputs};
+use crate::published_facts::PublishedFacts;
 use std::collections::BTreeMap;
 
 /// Why the committed facts of an instance are not listed as they are, weakest first.
@@ -24,22 +24,22 @@ pub(crate) enum FactMask {
 pub(crate) type FactMasks = BTreeMap<String, FactMask>;
 
 impl FactMask {
-    pub(super) fn correct(self, findings: &mut Findings, facts: PublishedFacts<'_>) {
+    pub(super) fn correct(self, inputs: &mut StatusInputs, facts: PublishedFacts<'_>) {
         if self == Self::Ended {
-            findings.role = None;
-            findings.rejected_role = None;
-            findings.facts = FactAge::Ended;
+            inputs.role = None;
+            inputs.rejected_role = None;
+            inputs.facts = FactAge::Ended;
             return;
         }
         if facts.values().next().is_some() {
-            findings.facts = FactAge::Stale;
+            inputs.facts = FactAge::Stale;
         }
         if self >= Self::Demoted {
-            findings.demote();
+            inputs.demote();
         }
         if self == Self::Rejected {
-            findings.is_healthy = false;
-            findings.rejected_role.get_or_insert(ListedRole::Unknown);
+            inputs.is_healthy = false;
+            inputs.rejected_role.get_or_insert(ListedRole::Unknown);
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Listed instances.
 //!
-//! A registration does not say whether an instance works: its overlay, a [`FactMask`] and the recorded primary
-//! have a say too. [`Status::derive`] decides from all four, and `render` writes the result into the values that
-//! leave the node. Rules read the [`Status`], never those values.
+//! A registration does not say whether an instance works: its overlay, this member's mask and the recorded
+//! primary have a say too. `Status::derive` decides from all four, and `render` writes the result into the
+//! values that leave the node. Rules read the [`Status`], never those values.
 
 mod fact_mask;
+mod health;
+mod inputs;
 mod primary;
 mod render;
 mod status;
@@ -12,15 +14,18 @@ mod status;
 mod tests;
 
 pub(crate) use fact_mask::{FactMask, FactMasks};
+pub use health::Health;
+pub use inputs::FactAge;
 pub(crate) use primary::PrimaryRules;
 pub(crate) use status::Corrections;
-pub use status::{FactAge, Health, Status};
+pub use status::Status;
 
 use crate::check_state::CheckState;
-use crate::facts::{self, PublishedFacts};
+use crate::facts;
 use crate::instance::{Instance, Overlay};
+use crate::published_facts::PublishedFacts;
 use crate::roles::Role;
-use status::Committed;
+use inputs::{Committed, Ruling};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -59,7 +64,8 @@ impl Listed {
         Self { rendered, status }
     }
 
-    /// Lists it again, if it was listed with `overlay` and without corrections. Returns `None` if nothing changes.
+    /// Lists it again, if it was listed with `overlay` and without corrections.
+    /// Returns `None` if nothing changes.
     pub(crate) fn corrected(&self, overlay: Option<&Overlay>, corrections: Corrections<'_>) -> Option<Self> {
         // Applying an overlay twice changes nothing, so only the health has to be restored.
         let registered = Instance { healthy: self.status.is_reported_healthy, ..Instance::clone(self) };
@@ -130,7 +136,7 @@ impl Listed {
 
     /// Returns whether the record of its service's primary has no role for it.
     pub(crate) fn is_role_unrecorded(&self) -> bool {
-        self.status.ruling == Some(status::Ruling::HeldBack)
+        self.status.ruling == Some(Ruling::HeldBack)
     }
 
     /// Returns whether its service has one primary, and it may be a replica.

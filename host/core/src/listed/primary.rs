@@ -4,7 +4,8 @@
 //! record overrules them here, so that every reader of the list sees one primary at most. It makes no server
 //! healthy.
 
-use super::status::{Committed, FactAge, Findings, Health, ListedRole, Ruling};
+use super::health::Health;
+use super::inputs::{Committed, FactAge, ListedRole, Ruling, StatusInputs};
 use crate::instance::Instance;
 use crate::primary::{PrimaryRecord, ServerObservation};
 use crate::roles::Role;
@@ -35,29 +36,29 @@ impl<'a> PrimaryRules<'a> {
         Self { record, has_roles: record.has_roles(), doubts }
     }
 
-    pub(super) fn correct(&self, findings: &mut Findings, instance: &Instance, committed: &Committed<'_>) {
-        match self.correction(findings, instance) {
+    pub(super) fn correct(&self, inputs: &mut StatusInputs, instance: &Instance, committed: &Committed<'_>) {
+        match self.correction(inputs, instance) {
             Some(Correction::Reject(role)) => {
-                findings.is_reported_down = findings.health(instance, committed) == Health::ReportedDown;
-                findings.is_healthy = false;
-                findings.rejected_role = Some(role);
-                findings.ruling = Some(Ruling::Rejected);
-                findings.demote();
+                inputs.is_reported_down = inputs.health(instance, committed) == Health::ReportedDown;
+                inputs.is_healthy = false;
+                inputs.rejected_role = Some(role);
+                inputs.ruling = Some(Ruling::Rejected);
+                inputs.demote();
             }
             Some(Correction::HoldBack) => {
-                findings.ruling = Some(Ruling::HeldBack);
-                findings.demote();
+                inputs.ruling = Some(Ruling::HeldBack);
+                inputs.demote();
             }
-            Some(Correction::Demote) => findings.demote(),
-            Some(Correction::Promote) => findings.role = Some(ListedRole::PRIMARY),
+            Some(Correction::Demote) => inputs.demote(),
+            Some(Correction::Promote) => inputs.role = Some(ListedRole::PRIMARY),
             None => {}
         }
     }
 
-    fn correction(&self, findings: &Findings, instance: &Instance) -> Option<Correction> {
+    fn correction(&self, inputs: &StatusInputs, instance: &Instance) -> Option<Correction> {
         let id = instance.metadata_id();
         let is_admitted = self.record.admits(&id);
-        let published = findings.role.and_then(ListedRole::known);
+        let published = inputs.role.and_then(ListedRole::known);
         let check = &instance.check;
         let observation = self.record.servers().get(&id).map(|known| known.observation);
         let expects_role = self.has_roles || (self.record.has_departed() && check.awaits_first_role());
@@ -65,9 +66,8 @@ impl<'a> PrimaryRules<'a> {
             _ if is_admitted && self.doubts.contains(&id) => Some(Correction::Reject(ListedRole::Unknown)),
             Some(observation) if is_admitted && observation.can_take_writes() => {
                 // Stale facts may be those of a server that has been demoted since.
-                let lacks_role = published != Some(Role::Primary) && findings.facts != FactAge::Stale;
-                (lacks_role && findings.is_healthy && observation.role.is_some())
-                    .then_some(Correction::Promote)
+                let lacks_role = published != Some(Role::Primary) && inputs.facts != FactAge::Stale;
+                (lacks_role && inputs.is_healthy && observation.role.is_some()).then_some(Correction::Promote)
             }
             _ if !expects_role && published != Some(Role::Primary) => None,
             // This includes a replica that does not respond, which is no standby.
@@ -75,23 +75,23 @@ impl<'a> PrimaryRules<'a> {
                 Some(Correction::Reject(ListedRole::Unknown))
             }
             Some(ServerObservation { role: Some(Role::Primary), .. }) if is_admitted => {
-                findings.is_healthy.then_some(Correction::Reject(ListedRole::PRIMARY))
+                inputs.is_healthy.then_some(Correction::Reject(ListedRole::PRIMARY))
             }
             Some(ServerObservation { role: Some(Role::Primary), .. }) => {
                 Some(Correction::Reject(ListedRole::PRIMARY))
             }
             Some(ServerObservation { role: Some(Role::Replica), is_passing, .. }) => {
                 // A lagging replica has no rejected role, so that the protection threshold can revive it.
-                let has_own_facts = published == Some(Role::Replica) || findings.has_rejected_role();
-                let is_consistent = if findings.is_healthy { is_passing } else { has_own_facts };
+                let has_own_facts = published == Some(Role::Replica) || inputs.has_rejected_role();
+                let is_consistent = if inputs.is_healthy { is_passing } else { has_own_facts };
                 Some(if is_consistent { Correction::Demote } else { Correction::Reject(ListedRole::REPLICA) })
             }
             // The check is being removed, and the record has yet to lose its last servers.
             None if published.is_none() && check.revision().is_none() && self.record.primary().is_none() => {
                 None
             }
-            Some(_) | None if findings.is_healthy => Some(Correction::HoldBack),
-            Some(_) | None if findings.has_rejected_role() => Some(Correction::Demote),
+            Some(_) | None if inputs.is_healthy => Some(Correction::HoldBack),
+            Some(_) | None if inputs.has_rejected_role() => Some(Correction::Demote),
             Some(_) | None => Some(Correction::Reject(ListedRole::Unknown)),
         }
     }

@@ -1,6 +1,7 @@
 //! Writes the status of an instance into the values that leave the node.
 
-use super::status::{Committed, FactAge, ListedRole, Ruling, Status};
+use super::inputs::{Committed, FactAge, ListedRole, Ruling};
+use super::status::Status;
 use crate::check_state::{CheckRecord, Revisions};
 use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
 use crate::instance::{Instance, Overlay};
@@ -44,13 +45,13 @@ fn role_name(role: Option<ListedRole>, reported: Option<&str>) -> Option<&str> {
     Some(reported.filter(|name| ListedRole::parse(name) == role).unwrap_or(role.as_str()))
 }
 
-/// Returns the record with the revisions under which a failure hides the instance, so that a saved list has them.
+/// Returns the record with the revisions under which a failure hides the instance. Saved lists need them.
 fn with_failure(check: &CheckRecord, failure: Option<&Overlay>, is_overruled: bool) -> CheckRecord {
     check.with(|details| {
         if let Some(overlay) = failure {
             details.failed = overlay.failed_revisions();
         }
-        // Some clients call whatever is listed, so a server that the record rejects is hidden like a failing one.
+        // Some clients call whatever is listed, so a rejected server is hidden like a failing one.
         let hiding = details.local.coverage.as_ref().filter(|coverage| coverage.hides_failures);
         if let Some(coverage) = hiding.filter(|_| is_overruled && details.failed.is_empty()) {
             details.failed = Revisions::NONE.followed_by(&coverage.revision);

@@ -1,10 +1,11 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
-use crate::facts::{self, PublishedFacts};
+use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
 use crate::primary::{NotWritable, PrimaryOp, PrimaryRecord, ServerObservation, address_of};
+use crate::published_facts::PublishedFacts;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 

@@ -21,7 +21,7 @@ fn ask(
     }
     let find = |labels: &[String]| match labels[0].as_str() {
         "orders" => Lookup::Found(instances.iter().cloned().map(Into::into).collect()),
-        "alias" => Lookup::Found(["db.test", "alias.nacos"].map(|host| Arc::new(weighted(host, 1.0))).into()),
+        "alias" => Lookup::Found(["db.test", "alias.nacos"].map(|host| weighted(host, 1.0).into()).into()),
         "late" => Lookup::NotKnown,
         _ => Lookup::Missing,
     };

@@ -1,10 +1,9 @@
 //! Fuzzes the DNS interface: it never panics, and every response is well-formed and fits a datagram.
 
-use muster_core::Instance;
+use muster_core::{Instance, Listed};
 use muster_dns::{Lookup, Outcome, Sources, Transport, Zone};
 use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
-use std::sync::Arc;
 
 /// An SRV query with EDNS and a cookie, and a plain A query.
 const QUERIES: [&[u8]; 2] = [
@@ -12,7 +11,7 @@ const QUERIES: [&[u8]; 2] = [
     b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x087f000001\x04addr\x05nacos\0\0\x01\0\x01",
 ];
 
-fn respond(message: &[u8], instances: &[Arc<Instance>]) -> Outcome {
+fn respond(message: &[u8], instances: &[Listed]) -> Outcome {
     let find = |labels: &[String]| match labels {
         [_] | [_, _] => Lookup::Found(instances.to_vec()),
         _ => Lookup::Missing,
@@ -35,10 +34,11 @@ fn respond(message: &[u8], instances: &[Arc<Instance>]) -> Outcome {
 
 #[test]
 fn mutated_queries_and_any_host() {
-    let many: Vec<_> = (0..40).map(|host| Arc::new(Instance::new(&format!("127.0.0.{host}"), 80))).collect();
+    let many: Vec<_> =
+        (0..40).map(|host| Listed::from(Instance::new(&format!("127.0.0.{host}"), 80))).collect();
     assert_eq!(QUERIES.map(|query| respond(query, &many)), [Outcome::Truncated, Outcome::Answered]);
     for_each_input::<(bool, Vec<Mutation>, String, Vec<u8>)>(|(is_plain, edits, host, bytes)| {
-        let (seed, odd) = (QUERIES[usize::from(*is_plain)], [Arc::new(Instance::new(host, 80))]);
+        let (seed, odd) = (QUERIES[usize::from(*is_plain)], [Listed::from(Instance::new(host, 80))]);
         respond(&apply(seed, edits), &many);
         respond(&[&seed[..12], bytes].concat(), &many);
         respond(QUERIES[0], &odd);

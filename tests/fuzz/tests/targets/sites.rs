@@ -2,12 +2,11 @@
 
 use muster_core::scope::{Names, Scope};
 use muster_core::sites::{Listing, Site};
-use muster_core::{Instance, Millis};
+use muster_core::{Listed, Millis};
 use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use muster_sites::listing::{DecodeError, decode, encode};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 const RESPONSE: &[u8] = br#"{"code":0,"message":"success","data":{"clusterId":"9f","run":"7","revision":9,
 "delta":false,"complete":true,"services":[
@@ -23,7 +22,7 @@ fn scope() -> Scope {
     Scope { namespace: Names::patterns(["prod"]), service: Names::patterns(["pay-*"]), ..Scope::default() }
 }
 
-fn copies(listing: &Listing) -> BTreeMap<String, Vec<Arc<Instance>>> {
+fn copies(listing: &Listing) -> BTreeMap<String, Vec<Listed>> {
     let services = listing.services();
     services.map(|(key, list)| (key.as_grouped().to_string(), list.iter().cloned().collect())).collect()
 }

@@ -5,13 +5,14 @@
 
 use super::facts_state::FactValue;
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PublishedFacts};
+use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
 use crate::ids::ServiceKey;
 use crate::instance::Metadata;
 use crate::listed::FactMask;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
 use crate::plugin::Outcome;
+use crate::published_facts::PublishedFacts;
 use crate::roles;
 use std::collections::BTreeMap;
 

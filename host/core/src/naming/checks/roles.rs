@@ -1,9 +1,10 @@
 //! The effect of a reported role on an instance's health.
 
 use super::{HealthChecks, Subject};
-use crate::facts::{PRIMARY, PublishedFacts, UNKNOWN_ROLE};
+use crate::facts::{PRIMARY, UNKNOWN_ROLE};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
+use crate::published_facts::PublishedFacts;
 use crate::roles::{self, Role};
 
 /// Maximum number of instances that are searched for a role.
