@@ -97,8 +97,8 @@ enum Command {
     ///
     /// For a cluster, writes a directory for each member with its settings, the member list and a generated
     /// secret. On an address other than loopback, the settings require logins, and have a generated key that
-    /// encrypts the cipher- configurations. To grow or restore an existing node, pass --from. Never overwrites
-    /// a file.
+    /// encrypts the cipher- configurations. To grow or restore an existing node, pass --from. Never
+    /// overwrites a file.
     Init(init::InitArgs),
     /// Validate a settings file and report all errors
     ///

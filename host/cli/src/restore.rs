@@ -197,8 +197,8 @@ impl RestoreObserver for RestoreProgress<'_> {
         }
         let refusal = |reason: String| {
             RestoreError::Refused(format!(
-                "{reason}\nNothing was restored. Name the node's settings with --config, and give them the keys \
-                 of the node that was backed up, as `muster init --from` does. If a key is lost, \
+                "{reason}\nNothing was restored. Name the node's settings with --config, and give them the \
+                 keys of the node that was backed up, as `muster init --from` does. If a key is lost, \
                  --allow-missing-keys restores everything, but its secrets cannot be read."
             ))
         };

@@ -147,7 +147,8 @@ impl SettingsReloader {
         if !need_restart.is_empty() {
             tracing::warn!(
                 keys = need_restart.join(", "),
-                "changed settings need a restart (or, for [lookup], `muster lookup switch` and another reload)"
+                "changed settings need a restart (or, for [lookup], `muster lookup switch` and another \
+                 reload)"
             );
         }
         let settings = self.current.load_full();

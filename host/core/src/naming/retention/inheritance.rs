@@ -76,9 +76,10 @@ impl Naming {
                 }
                 Err(key) if is_direct => {
                     tracing::info!(
-                        %service, instance = id, key, import_weight = import.weight, import_enabled = import.enabled,
-                        "a provider registered other metadata than its import has; keeping none of the \
-                         import's values"
+                        %service, instance = id, key,
+                        imported_weight = import.weight, imported_enabled = import.enabled,
+                        "a provider registered other metadata than it was imported with; keeping none of the \
+                         imported values"
                     );
                     continue;
                 }
