@@ -1,1 +1,0 @@
-import{Sn as e,rn as t,zn as n}from"./index-BLq06d2Z.js";function r({label:r}){let[i,a]=e(`q`);return n(`label`,{class:`filter`,children:[n(t,{}),n(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),n(`kbd`,{children:`/`})]})}export{r as t};

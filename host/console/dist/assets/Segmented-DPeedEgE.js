@@ -1,1 +1,0 @@
-import{Ot as e,zn as t}from"./index-BLq06d2Z.js";function n({label:n,choices:r,value:i,onChange:a}){return t(`fieldset`,{class:`segmented`,"aria-label":n,children:r.map(({id:n,label:r,count:o})=>t(`button`,{type:`button`,"aria-pressed":n===i,onClick:()=>a(n),children:o===void 0?r:`${r} ${e(o)}`},n))})}export{n as t};

@@ -1,1 +1,0 @@
-import{Gn as e,Wn as t}from"./index-BLq06d2Z.js";var n=new Map;function r(r){let[i,a]=t(n.get(r));if(e(()=>void r().then(a,a),[r]),i instanceof Error)throw i;return n.set(r,i),i}export{r as t};
