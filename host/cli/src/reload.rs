@@ -5,7 +5,7 @@
 
 use super::{Failure, arguments, exit, print_line, runtime, warn};
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
-use muster_server::node::ReloadOutcome;
+use muster_server::node::{LOCK_FILE, ReloadOutcome};
 use muster_settings::{Settings, default_file, discover_data_dir};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ pub(crate) struct ReloadArgs {
     /// Process ID of the node
     #[arg(value_name = "PID", value_parser = process_id)]
     pid: Pid,
-    /// Settings file of the node. Default: as for serve
+    /// Settings file of the node. Default: as for serve, or else that of the process
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Time to wait for the result
@@ -106,18 +106,25 @@ impl Drop for ReloadFile {
 
 pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8, Failure> {
     let number = pid.as_raw_nonzero().get();
-    let path = discover_data_dir(config.as_deref()).map(|directory| directory.join(RECORD_FILE));
-    let before = path.as_deref().and_then(ReloadRecord::read);
-    if let Some(other) = before.as_ref().map(|record| record.pid).filter(|other| *other != i64::from(number))
-    {
+    let named = config.clone().or_else(default_file);
+    let directory = named.is_none().then(|| locked_data_dir(*pid)).flatten();
+    let path =
+        directory.or_else(|| discover_data_dir(config.as_deref())).map(|found| found.join(RECORD_FILE));
+    // SIGHUP would end most other programs.
+    let Some((before, path)) = path.as_deref().and_then(ReloadRecord::read).zip(path) else {
+        return Err(Failure::failed(format!(
+            "cannot confirm that process {number} is a node, so no signal was sent. Run this as the node's \
+             user, and name its settings file with --config"
+        )));
+    };
+    if before.pid != i64::from(number) {
         return Err(Failure::usage(format!(
-            "the node with these settings is process {other}, not {number}; no signal was sent"
+            "the node with these settings is process {}, not {number}; no signal was sent",
+            before.pid
         )));
     }
-    let named = config.clone().or_else(default_file);
     // A copy of the file can lead to the same data directory.
-    if let Some((named, own)) =
-        named.as_deref().zip(before.as_ref().and_then(|record| record.file.as_deref()))
+    if let Some((named, own)) = named.as_deref().zip(before.file.as_deref())
         && fs::canonicalize(named).ok() != fs::canonicalize(own).ok()
     {
         return Err(Failure::usage(format!(
@@ -128,12 +135,6 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
     }
     kill_process(*pid, Signal::HUP)
         .map_err(|error| Failure::failed(format!("cannot send SIGHUP to process {number}: {error}")))?;
-    let Some((path, before)) = path.zip(before) else {
-        return Err(Failure::failed(
-            "sent SIGHUP, but the node's result is only in its log, because the settings do not lead to its \
-             data directory; name its own settings file with --config",
-        ));
-    };
     let waiting = async { tokio::time::timeout(*timeout, await_result(&path, *pid, &before)).await };
     let Some(record) = runtime()?.block_on(waiting).ok().flatten() else {
         return Err(Failure::failed("the node has reported no result of the reload; see its log"));
@@ -151,6 +152,13 @@ pub(super) fn run(ReloadArgs { pid, config, timeout }: &ReloadArgs) -> Result<u8
     }
     print_line("Reloaded the settings and certificates.");
     Ok(exit::OK)
+}
+
+/// Returns the data directory whose lock file a process has open. Only Linux shows that.
+fn locked_data_dir(pid: Pid) -> Option<PathBuf> {
+    let descriptors = fs::read_dir(format!("/proc/{}/fd", pid.as_raw_nonzero())).ok()?;
+    let mut files = descriptors.flatten().filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
+    Some(files.find(|file| file.ends_with(LOCK_FILE))?.parent()?.to_owned())
 }
 
 /// Returns `None` if the node stops first.

@@ -281,7 +281,10 @@ fn reload_waits_for_a_copied_plugin_and_reports_the_result_of_the_node() {
     node.write_settings(config.clone().append("[health.checks.own]\ntype = 'guest'\n"));
     reload(&node, node.id(), 1, "the node keeps its previous settings");
     let (code, output) = muster_tests::cli::muster(&["reload", &node.id().to_string()]);
-    assert!(code == Some(1) && output.contains("with --config"), "{output}");
+    assert!(code == Some(1) && output.contains("the node keeps its previous settings"), "{output}");
+    // A signal would end this test.
+    let (code, output) = muster_tests::cli::muster(&["reload", &std::process::id().to_string()]);
+    assert!(code != Some(0) && output.contains("no signal was sent"), "{output}");
     reload(&node, i32::MAX.unsigned_abs(), 2, "no signal was sent");
     write_plugin(&directory, CHECK, "connects");
     reload(&node, node.id(), 0, "Reloaded");
