@@ -5,7 +5,6 @@ global:
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: muster
-    # Omits deprecated metric names.
     scheme: https
     tls_config: {ca_file: ca.pem}
     authorization: {credentials_file: ../secrets/prometheus.key}

@@ -4,7 +4,6 @@ global:
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: muster
-    # Omits deprecated metric names.
     # For Nacos's dashboards and alerts, in addition to Muster's own:
     # metrics_path: /nacos/actuator/prometheus
     # With logins:

@@ -76,7 +76,8 @@ fn obstacle(instance: &InstanceState, allow_disabled: bool) -> Option<&'static s
             "its heartbeats have stopped, or its client reports it as unhealthy"
         }
         Some(CheckState::Passing) if !instance.values.enabled && !allow_disabled => {
-            "it passes its check, but is disabled; see `muster instance enable`"
+            "it passes its check, but is disabled; see `muster instance enable`, or --allow-disabled for a \
+             drain that you undo afterwards"
         }
         Some(CheckState::Passing) => return None,
     })
