@@ -17,14 +17,16 @@ pub(super) struct Operator<'a> {
     token: String,
 }
 
-/// Starts a member. A `program` also applies to later starts.
+/// Starts a member with `program`, or else the current binary. The example's scripts always need the current one.
 fn start_member(deployment: &Deployment, member: &str, program: Option<&Path>) {
-    if let Some(program) = program {
+    let select = |program: &Path| {
         let link = deployment.path("bin/muster");
         std::fs::remove_file(&link).unwrap();
         std::os::unix::fs::symlink(program.canonicalize().unwrap(), link).unwrap();
-    }
+    };
+    program.into_iter().for_each(select);
     deployment.start(member, &[(TARGETS, "loopback".into())]);
+    select(&muster_tests::node::binary());
 }
 
 impl<'a> Operator<'a> {
