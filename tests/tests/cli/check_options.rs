@@ -163,6 +163,10 @@ fn zone_spills_over_although_its_failing_instances_are_omitted() {
     // The first one fails first, which shifts the indices of the others.
     local.sort_by_key(|target| target.port);
     let remote = provider(&node, "B", 200);
+    // An instance that fails before its first pass is held back, and does not count for its zone.
+    for target in local.iter().chain([&remote]) {
+        wait_for_state(&node, target, "passing");
+    }
     let consumer = Grpc::connect(node.grpc()).set_up(SETUP);
     let subscribe = r#"{"groupName":"DEFAULT_GROUP","serviceName":"web","subscribe":true}"#;
     consumer.call("SubscribeServiceRequest", subscribe).ok("SubscribeServiceResponse");
