@@ -85,6 +85,8 @@ SLOW_SERVERS = tuple(
 )
 # Scenarios that start every SDK.
 EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
+# It waits until a connection is a minute old.
+SOLE_SURVIVOR = "cluster::failover::a_sole_survivor_*"
 # The tests of `cluster` that compile a series of plugins, or wait for the stages of a rollout.
 SLOW_ROLLOUTS = (
     *("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*"),
@@ -175,6 +177,7 @@ EXTENDED = [
             "conformance::instance_v1::*n087_*",
             "conformance::service::n147_an_*",
             *(f"conformance::udp::{name}_*" for name in ("n200", "n201")),
+            SOLE_SURVIVOR,
         ),
     ),
     # These have elections, and leave about half of their cores idle. They come first, so that clippy uses that time.
@@ -185,7 +188,7 @@ EXTENDED = [
         cores=OWN_CORES,
         tools=("faketime", "redis", "java-2"),
         tests=("cluster::*", *QUICK_PRIMARY),
-        excluded_tests=SLOW_ROLLOUTS,
+        excluded_tests=(*SLOW_ROLLOUTS, SOLE_SURVIVOR),
     ),
     Suite(
         "accidents",

@@ -296,6 +296,7 @@ problem_codes! {
     ServiceUnverified: Service,
     ServiceWritableReplicas: Service,
     MemberNotReady: Member,
+    VerdictBacklog: Member,
     CommandsQuarantined: Member,
     DiskLow: Member,
     PluginQuarantined: Plugin,

@@ -208,6 +208,11 @@ pub const KEY_WARNINGS: &str = "muster.warnings";
 /// Instance metadata key that holds the warning code.
 pub const KEY_WARNING: &str = "muster.warning";
 
+/// Returns whether health checks write this key of an overlay's metadata.
+pub fn is_check_result_key(key: &str) -> bool {
+    key == KEY_WARNING || VERDICT_KEYS.contains(&key)
+}
+
 impl Overlay {
     /// Returns whether an active check marks the instance unhealthy.
     pub fn is_failed(&self) -> bool {

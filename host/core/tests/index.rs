@@ -1,7 +1,9 @@
 //! Property tests: after any sequence of operations, snapshots match the publications, the client index is
 //! consistent, and a state rebuilt from the stored rows equals the original.
 
-use muster_core::naming::{Effect, Heartbeat, Naming, NamingOptions, ServiceSnapshot, Subscription};
+use muster_core::naming::{
+    Effect, GroupRole, Heartbeat, Naming, NamingOptions, ServiceSnapshot, Subscription, WriteKind,
+};
 use muster_core::persist::{Command, HealthTransition, MemoryRows, RowChange, Rows};
 use muster_core::service::{Selector, ServiceMetadata};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -77,6 +79,18 @@ fn address(port: u16) -> ClientId {
 }
 
 impl TestNode {
+    fn write(&mut self, kind: WriteKind) {
+        loop {
+            let writes =
+                self.naming.take_writes(self.now, kind, GroupRole { is_leader: true, is_upgraded: true });
+            if writes.is_empty() {
+                return;
+            }
+            writes.iter().for_each(|write| self.commit(&write.command));
+            self.naming.finish_writes(self.now, kind, true);
+        }
+    }
+
     fn settle(&mut self) {
         loop {
             let effects = self.naming.take_effects(self.now);
@@ -87,7 +101,7 @@ impl TestNode {
                 match effect {
                     Effect::Publish(snapshot) => drop(self.published.insert(snapshot.key.clone(), snapshot)),
                     Effect::Unpublish(key) => drop(self.published.remove(&key)),
-                    Effect::Propose { command, .. } => self.commit(&command),
+                    Effect::WritesDue(kind) => self.write(kind),
                     Effect::Push { .. }
                     | Effect::Probe(_)
                     | Effect::RequestOpinions { .. }
@@ -97,6 +111,7 @@ impl TestNode {
                     | Effect::CheckRules(_)
                     | Effect::Labels(_)
                     | Effect::Send { .. }
+                    | Effect::Reloading(_)
                     | Effect::Loaded => {}
                 }
             }

@@ -101,6 +101,7 @@ fn has_floats(command: &Command) -> bool {
             | Command::SetOverlay { .. }
             | Command::PatchOverlay { .. }
             | Command::BindCheck { .. }
+            | Command::ReplaceUnchanged(_)
     )
 }
 
@@ -119,7 +120,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain"];
+const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "ReplaceUnchanged"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be

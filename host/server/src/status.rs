@@ -186,7 +186,9 @@ impl StatusCollector {
             pending_restart: status.pending_restart.failure().map(Arc::unwrap_or_clone).unwrap_or_default(),
             raft: raft_progress(store, &durable),
             disk: durable.disk,
-            registry: counters.as_ref().map(|counters| registry_counts(counters, silence.flatten())),
+            registry: counters
+                .as_ref()
+                .map(|counters| registry_counts(clock.now(), counters, silence.flatten())),
             access: Some(access.status(review.ok().flatten().as_ref())),
             admission: Some(self.admission()),
             certificates: Some(self.certificates()),
@@ -255,6 +257,7 @@ impl StatusCollector {
             log_bytes: self.log_bytes().await,
             free_bytes: stats.as_ref().map(|stats| blocks(stats.f_bavail, stats.f_frsize)),
             total_bytes: stats.as_ref().map(|stats| blocks(stats.f_blocks, stats.f_frsize)),
+            sync_ms: u64::try_from(self.0.sources.store.sync_time().as_millis()).ok(),
         }
     }
 
@@ -310,7 +313,11 @@ pub(crate) fn corruption(store: &Store) -> Option<RaftCorruption> {
     store.corruption().map(|found| RaftCorruption { what: found.description, remedy: found.remedy })
 }
 
-fn registry_counts(counters: &NamingCounters, silence: Option<SourceSilence>) -> RegistryCounts {
+fn registry_counts(
+    now: muster_core::Millis,
+    counters: &NamingCounters,
+    silence: Option<SourceSilence>,
+) -> RegistryCounts {
     let NamingCounters { services, instances, clients, subscriptions, .. } = *counters;
     let warnings = counters.warned.iter().map(|(service, count)| (service.to_string(), *count)).collect();
     let checks_late_ms = counters.checks_late_by.map(|delay| delay.0);
@@ -319,6 +326,7 @@ fn registry_counts(counters: &NamingCounters, silence: Option<SourceSilence>) ->
     RegistryCounts {
         warned_services,
         checks_late_ms,
+        verdict_backlog_ms: counters.verdicts_waiting_since.map(|since| now.since(since).0),
         silent_source,
         services,
         instances,

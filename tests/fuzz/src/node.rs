@@ -127,8 +127,7 @@ async fn start(dir: &TempDir, tasks: &Tasks) -> Result<Arc<GrpcServer>, Box<dyn 
     listeners.register_handlers(&mut table);
     server.set_handlers(table, vec![services.clone(), listeners], Arc::new(AllowAll));
     // Persistent instances are not health-checked here, so the receivers are dropped.
-    let ((probes, _), (opinion_sender, _), (proposals, _)) =
-        (mpsc::channel(1), mpsc::channel(1), mpsc::channel(1));
+    let ((probes, _), (opinion_sender, _)) = (mpsc::channel(1), mpsc::channel(1));
     let (desired_plugins, pushers) = (DesiredPlugins::default(), vec![services as _]);
     let (grants, links) = (None, None);
     let executors = EffectExecutors {
@@ -140,7 +139,7 @@ async fn start(dir: &TempDir, tasks: &Tasks) -> Result<Arc<GrpcServer>, Box<dyn 
         probes,
         links,
         opinion_requests: opinion_sender,
-        proposals,
+        writes: Default::default(),
     };
     naming::start(tasks, clock, Naming::default(), rows, inbox, executors).await?;
     Ok(server)

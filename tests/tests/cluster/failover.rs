@@ -3,6 +3,7 @@
 use muster_tests::cli::muster_at;
 use muster_tests::grpc::SETUP;
 use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up, wait_for_leader};
+use muster_tests::target::HttpTarget;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, Stopwatch, eventually, name, never};
 use serde_json::{Value, json};
@@ -203,5 +204,40 @@ fn broken_link_keeps_heartbeating_instances_healthy() {
         ensure(cluster.all().all(|node| ports(node, &service) == all), || {
             "an instance was removed".to_owned()
         })
+    });
+}
+
+#[test]
+fn a_sole_survivor_acts_on_its_own_probes_and_asks_its_clients_to_move() {
+    let mut cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let service = name("survivor");
+    let targets = [HttpTarget::open(200), HttpTarget::open(200)];
+    let providers = [connect(cluster.node(0)), connect(cluster.node(1))];
+    register(&providers[0], &service, targets[0].port, "own");
+    register(&providers[1], &service, targets[1].port, "other");
+    let (code, output) = muster_at(cluster.node(0), &["service", "check", &service, "HTTP", "path=/"]);
+    assert_eq!(code, Some(0), "{output}");
+    let subscriber = subscribe(cluster.node(0), &service);
+    for address in targets.each_ref().map(|target| format!("127.0.0.1:{}", target.port)) {
+        let (code, output) = muster_at(cluster.node(0), &["instance", "wait", &service, &address]);
+        assert_eq!(code, Some(0), "{output}");
+    }
+    (1..3).for_each(|member| cluster.kill(member));
+
+    targets[1].set_status(500);
+    wait_pushed(&subscriber, &["own"]);
+    subscriber.clear_received();
+    targets[1].set_status(200);
+    subscriber.wait_for(DEADLINE, |push| versions(&push.json["serviceInfo"]).len() == 2);
+
+    // Only a connection that is a minute old is asked.
+    providers[0].wait_for(2 * DEADLINE, |message| message.kind == "ConnectResetRequest");
+    drop(providers);
+    cluster.node(0).get("/nacos/actuator/health/readiness").has(200, "UP");
+    never(Duration::from_secs(2), || {
+        let listed = ports(cluster.node(0), &service);
+        ensure(listed.len() == 2, || format!("{listed:?}"))
     });
 }

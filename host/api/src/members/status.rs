@@ -200,6 +200,9 @@ types! {
         pub log_bytes: Option<u64>,
         pub free_bytes: Option<u64>,
         pub total_bytes: Option<u64>,
+        /// The duration of the latest sync, or of the one in progress if that is longer.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub sync_ms: Option<u64>,
     }
 
     #[derive(Default)]
@@ -217,6 +220,9 @@ types! {
         /// The recent delay of health checks beyond what their settings allow, for lack of capacity.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub checks_late_ms: Option<u64>,
+        /// The age of the oldest result of a health check that is not committed yet.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub verdict_backlog_ms: Option<u64>,
         /// Present while the source of a migration is silent, and its instances are still listed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub silent_source: Option<muster_core::naming::SourceSilence>,

@@ -169,6 +169,10 @@ export const namedProblems = {
     (n) => `Health checks on ${n} are late`,
     (n) => `${n} 上的健康检查出现延迟`,
   ),
+  'verdict-backlog': sentence(
+    (n) => `Results of health checks on ${n} wait for their write`,
+    (n) => `${n} 上的健康检查结果正在等待写入`,
+  ),
   'provider-unavailable': sentence(
     (n) => `${n} cannot use an identity provider`,
     (n) => `${n} 无法使用身份提供方`,

@@ -134,6 +134,9 @@ pub struct LoadPage {
     pub next: Option<PublicationKey>,
     /// Whether the sender itself has all data.
     pub complete: bool,
+    /// Whether the providers have had time to return since the sender's start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_settled: bool,
     /// The time since the sender had all data, if it may have missed writes since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<Millis>,

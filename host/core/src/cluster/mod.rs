@@ -13,6 +13,7 @@
 pub mod agreement;
 pub mod date;
 pub mod fitness;
+pub mod isolation;
 pub mod lag;
 pub mod ledger;
 pub mod members;

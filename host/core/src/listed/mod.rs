@@ -7,6 +7,7 @@
 mod fact_mask;
 mod health;
 mod inputs;
+mod own_verdicts;
 mod primary;
 mod render;
 mod status;
@@ -16,6 +17,7 @@ mod tests;
 pub(crate) use fact_mask::{FactMask, FactMasks};
 pub use health::Health;
 pub use inputs::FactAge;
+pub(crate) use own_verdicts::{OwnHealth, OwnVerdicts};
 pub(crate) use primary::PrimaryRules;
 pub(crate) use status::Corrections;
 pub use status::Status;
@@ -66,10 +68,21 @@ impl Listed {
 
     /// Lists it again, if it was listed with `overlay` and without corrections.
     /// Returns `None` if nothing changes.
-    pub(crate) fn corrected(&self, overlay: Option<&Overlay>, corrections: Corrections<'_>) -> Option<Self> {
+    pub(crate) fn corrected(
+        &self,
+        overlay: Option<&Overlay>,
+        own_health: Option<&OwnHealth>,
+        corrections: Corrections<'_>,
+    ) -> Option<Self> {
         // Applying an overlay twice changes nothing, so only the health has to be restored.
-        let registered = Instance { healthy: self.status.is_reported_healthy, ..Instance::clone(self) };
-        Some(Self::new(&Arc::new(registered), overlay, corrections)).filter(|corrected| corrected != self)
+        let mut registered = Instance { healthy: self.status.is_reported_healthy, ..Instance::clone(self) };
+        let judged = own_health.map(|health| {
+            let mut overlay = overlay.cloned().unwrap_or_default();
+            health.apply(&mut registered, &mut overlay);
+            overlay
+        });
+        let corrected = Self::new(&Arc::new(registered), judged.as_ref().or(overlay), corrections);
+        Some(corrected).filter(|corrected| corrected != self)
     }
 
     /// Returns a copy with the same status, which clients get with another health.

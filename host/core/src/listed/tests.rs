@@ -45,10 +45,10 @@ fn correcting_a_listed_instance_equals_listing_its_registration() {
         for healthy in [false, true] {
             let instance = Arc::new(Instance { healthy, ..Instance::new("127.0.0.1", 80) });
             let listed = Listed::new(&instance, Some(&overlay), Corrections::NONE);
-            assert_eq!(listed.corrected(Some(&overlay), Corrections::NONE), None);
+            assert_eq!(listed.corrected(Some(&overlay), None, Corrections::NONE), None);
             for mask in [FactMask::CutOff, FactMask::Demoted, FactMask::Rejected, FactMask::Ended] {
                 let expected = Listed::new(&instance, Some(&overlay), masked(mask));
-                assert_eq!(listed.corrected(Some(&overlay), masked(mask)), Some(expected));
+                assert_eq!(listed.corrected(Some(&overlay), None, masked(mask)), Some(expected));
             }
         }
     }

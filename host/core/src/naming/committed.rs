@@ -95,8 +95,11 @@ impl Naming {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
         let overlay = if let Some(Row::Overlay(overlay)) = row { Some(overlay) } else { None };
         let key = (service.clone(), id.clone());
-        self.inherited.remove(&key);
-        self.follow_overrides(&key, overlay.as_ref());
+        // A verdict may overtake the write of inherited values, and must not end their removal either.
+        let listed = self.with_inherited(&key, overlay.clone());
+        self.follow_overrides(&key, listed.as_ref());
+        self.follow_inherited(&key, overlay);
+        let overlay = listed;
         self.drains.follow_mark(service, &id, overlay.as_ref().and_then(|overlay| overlay.drain));
         self.checks.follow_overlay(now, self.registry.view(service), &id, overlay.as_ref());
         self.registry.note_overlay_change(service, &id);

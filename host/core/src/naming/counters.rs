@@ -1,5 +1,6 @@
 //! The figures that the naming state reports as metrics.
 
+use super::writes::WriteCounts;
 use crate::ids::ServiceKey;
 use crate::plugin_failure::LastingFailures;
 use crate::time::Millis;
@@ -29,6 +30,10 @@ pub struct NamingCounters {
     pub checks_waiting: usize,
     /// The recent delay of queued checks beyond what their settings allow; `None` if they are on time.
     pub checks_late_by: Option<Millis>,
+    /// Since when the oldest result of a check has waited for its durable write.
+    pub verdicts_waiting_since: Option<Millis>,
+    /// The background writes of each [`WriteKind`](super::WriteKind).
+    pub writes: [WriteCounts; 2],
     /// Targets held unhealthy by flap damping.
     pub damped: usize,
     /// Number of times that suppression began.

@@ -4,10 +4,9 @@
 //! address proves nothing by itself, because its registration may still be on its way. An end names its
 //! drain, so a late one spares the drain of the next process.
 
-use super::{Effect, Naming, ServiceSnapshot};
+use super::{Naming, ServiceSnapshot};
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::instance::Instance;
-use crate::persist::Command;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,14 +29,6 @@ struct Drain {
     phase: DrainPhase,
 }
 
-impl Drain {
-    fn end(&mut self, service: &ServiceKey, id: &str) -> Effect {
-        self.phase = DrainPhase::Ending;
-        let command = Command::EndDrain { service: service.clone(), metadata_id: id.to_owned(), at: self.at };
-        Effect::Propose { command, transitions: Vec::new() }
-    }
-}
-
 /// The committed drains of each service, by `ip:port:cluster`.
 #[derive(Debug, Default)]
 pub(super) struct Drains(ServiceMap<BTreeMap<String, Drain>>);
@@ -56,6 +47,10 @@ impl Drains {
                 self.0.remove(service);
             }
         }
+    }
+
+    pub(super) fn is_ending(&self, service: &ServiceKey, id: &str) -> bool {
+        self.0.get(service).and_then(|all| all.get(id)).is_some_and(|drain| drain.phase == DrainPhase::Ending)
     }
 
     /// Notes how a publication of `instances` has ended. The next list decides, since another may have them.
@@ -91,10 +86,12 @@ impl Naming {
         self.registry.overlays.get(service)?.get(metadata_id)?.drain
     }
 
-    /// Proposes the end of an instance's drain, if it has one, until that is committed.
+    /// Has the drain of an instance ended, if it has one.
     pub fn end_drain(&mut self, service: &ServiceKey, metadata_id: &str) {
-        let drain = self.drains.0.get_mut(service).and_then(|all| all.get_mut(metadata_id));
-        self.effects.extend(drain.map(|drain| drain.end(service, metadata_id)));
+        if let Some(drain) = self.drains.0.get_mut(service).and_then(|all| all.get_mut(metadata_id)) {
+            drain.phase = DrainPhase::Ending;
+            self.clean_up.add(service, metadata_id);
+        }
     }
 
     /// Ends the drains of the addresses that are no longer in a service's new `list`.
@@ -102,21 +99,16 @@ impl Naming {
         // A member that is cut off expires instances that the others still have.
         let is_reliable = self.fitness.is_fresh() && self.is_loaded();
         for (id, drain) in self.drains.0.get_mut(service).into_iter().flatten() {
-            match drain.phase {
-                DrainPhase::Ending => {}
-                _ if list.is_some_and(|list| lists_ephemeral(list, id)) => drain.phase = DrainPhase::Listed,
-                DrainPhase::Closed => self.effects.push(drain.end(service, id)),
-                DrainPhase::Listed if is_reliable => self.effects.push(drain.end(service, id)),
-                DrainPhase::Listed | DrainPhase::Unlisted => drain.phase = DrainPhase::Unlisted,
+            drain.phase = match drain.phase {
+                DrainPhase::Ending => continue,
+                _ if list.is_some_and(|list| lists_ephemeral(list, id)) => DrainPhase::Listed,
+                DrainPhase::Closed => DrainPhase::Ending,
+                DrainPhase::Listed if is_reliable => DrainPhase::Ending,
+                DrainPhase::Listed | DrainPhase::Unlisted => DrainPhase::Unlisted,
+            };
+            if drain.phase == DrainPhase::Ending {
+                self.clean_up.add(service, id);
             }
-        }
-    }
-
-    /// Repeats the ends that are still not committed, since the leader may have lost a proposal.
-    pub(super) fn retry_ending_drains(&mut self) {
-        for (service, all) in self.drains.0.iter_mut().filter(|_| self.fitness.is_fresh()) {
-            let ending = all.iter_mut().filter(|(_, drain)| drain.phase == DrainPhase::Ending);
-            self.effects.extend(ending.map(|(id, drain)| drain.end(service, id)));
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Effects that the naming state asks its executor to perform.
 
 use crate::access::Login;
-use crate::audit::ResourceChange;
 use crate::cluster::{DistroMessage, NodeId};
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::naming::lists::snapshot::ServiceSnapshot;
-use crate::persist::{Command, Labels};
+use crate::naming::writes::WriteKind;
+use crate::persist::Labels;
 use crate::plugin::{PluginKind, Target};
 use crate::rollout::DesiredPlugin;
 use crate::service::CheckerSettings;
@@ -108,13 +108,10 @@ pub enum Effect {
     },
     /// The cluster-wide subscriber labels changed.
     Labels(Labels),
-    /// Propose a durable write. The outcome arrives as committed changes.
-    Propose {
-        /// The write.
-        command: Command,
-        /// Health transitions that it causes, for the health log.
-        transitions: Vec<ResourceChange>,
-    },
+    /// Rows need a durable write: call [`Naming::take_writes`](crate::naming::Naming).
+    WritesDue(WriteKind),
+    /// Whether this member's ephemeral instances are known to be outdated, until it has reloaded them.
+    Reloading(bool),
     /// Send a message to another member, best effort.
     Send {
         /// The recipient.

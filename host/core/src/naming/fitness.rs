@@ -4,8 +4,10 @@
 //! - A member pushes no list that it would refuse to a query.
 //! - A member that misses durable writes proposes no verdicts: it may be the one that cannot
 //!   reach the targets.
+//! - A member without connections to a majority probes all instances, for its own lists.
 //! - A member without a quorum takes the silence of the others for no evidence about their clients.
 //!   It keeps those for [`isolation_grace`](super::NamingOptions::isolation_grace), and expires only its own.
+//!   The clients that it has asked to reconnect count as those of the others.
 
 use super::Naming;
 use crate::cluster::fitness::Fitness;
@@ -21,10 +23,18 @@ impl Naming {
     pub fn set_fitness(&mut self, now: Millis, fitness: Fitness) {
         self.record_isolation(now);
         let previous = std::mem::replace(&mut self.fitness, fitness);
+        if previous.is_disconnected {
+            self.retention.disconnected_at = Some(now);
+        }
         self.no_quorum_since = (!fitness.has_quorum).then(|| self.no_quorum_since.unwrap_or(now));
         self.checks.set_cut_off(now, !fitness.is_fresh());
         self.adjust_hold(now);
-        if previous.is_withdrawn != fitness.is_withdrawn {
+        let was_alone = self.checks.is_alone();
+        let is_alone = fitness.is_disconnected || (was_alone && !fitness.is_fresh());
+        if is_alone != was_alone {
+            self.checks.set_alone(now, is_alone);
+        }
+        if previous.is_withdrawn != fitness.is_withdrawn || is_alone != was_alone {
             self.update_ring(now);
         }
         if [true, false].into_iter().any(|kind| fitness.serves_list(kind) && !previous.serves_list(kind)) {

@@ -5,6 +5,7 @@
 
 mod check_records;
 mod checks;
+mod clean_up;
 mod clients;
 mod committed;
 mod counters;
@@ -27,6 +28,7 @@ mod services;
 mod sites;
 #[cfg(test)]
 mod tests;
+mod writes;
 
 pub use crate::instance_list::{InstanceDiff, InstanceList, Iter};
 pub use checks::{
@@ -66,6 +68,7 @@ pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE
 pub use service_state::{HealthCounts, ServiceState};
 pub use services::DeleteServiceError;
 pub use sites::{ListingCursor, SiteUpdate};
+pub use writes::{BackgroundWrite, GroupRole, VERDICT_BACKLOG, WriteCounts, WriteKind};
 
 use crate::cluster::fitness::Fitness;
 use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
@@ -75,8 +78,10 @@ use crate::switches::Switches;
 use crate::time::Millis;
 use crate::wheel::TimerWheel;
 use checks::{HealthChecks, RegistryKnowledge};
+use clean_up::{CleanUp, OverlayKey};
 use clients::pushes::RecentSubscriptions;
 use distro::Distro;
+use lists::draft::ListCorrections;
 use lists::push::PushScheduler;
 use registry::Registry;
 use retention::Retention;
@@ -115,10 +120,13 @@ pub struct Naming {
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
-    /// Overlays that were inherited from imported instances and are not committed yet, by `ip:port:cluster`.
-    inherited: BTreeSet<(ServiceKey, String)>,
-    /// The overrides of deregistered instances until their removal is committed, by `ip:port:cluster`.
-    ending_overrides: BTreeMap<(ServiceKey, String), crate::instance::Overlay>,
+    /// The overrides that were inherited from imported instances, until they are committed.
+    inherited: BTreeMap<OverlayKey, retention::inheritance::Inherited>,
+    /// The overrides of deregistered instances, until their removal is committed.
+    ending_overrides: BTreeMap<OverlayKey, crate::instance::Overlay>,
+    clean_up: CleanUp,
+    /// By [`WriteKind`].
+    write_executors: [writes::WriteExecutor; 2],
     drains: drains::Drains,
     repeats: clients::repeats::RepeatedRegistrations,
     clean_at: Option<Millis>,
@@ -165,7 +173,9 @@ impl Naming {
             no_quorum_since: None,
             effects: Vec::new(),
             orphans: BTreeMap::new(),
-            inherited: BTreeSet::new(),
+            inherited: BTreeMap::new(),
+            clean_up: CleanUp::default(),
+            write_executors: Default::default(),
             ending_overrides: BTreeMap::new(),
             drains: drains::Drains::default(),
             repeats: Default::default(),
@@ -238,7 +248,12 @@ impl Naming {
         self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
         let primary = self.checks.primary_rules(service);
-        let instances = self.registry.list(service, self.checks.masks(service), primary.as_ref());
+        let corrections = ListCorrections {
+            masks: self.checks.masks(service),
+            own_verdicts: self.checks.own_verdicts(service),
+            primary: primary.as_ref(),
+        };
+        let instances = self.registry.list(service, corrections);
         let snapshot = instances.map(|instances| {
             let imported = &self.registry.last_known.imported;
             let notes =
@@ -271,7 +286,9 @@ impl Naming {
         let absence_expiry = (!self.is_in_restart_hold(now)).then_some(self.options.metadata_expiry);
         let known = RegistryKnowledge { is_loaded: self.is_loaded(), absence_expiry };
         self.checks.review_primaries(now, &self.registry, known);
-        self.checks.take_effects(&mut self.effects);
+        self.checks.take_effects(now, &mut self.effects);
+        self.announce_writes();
+        self.announce_reload();
         self.sync(now);
         std::mem::take(&mut self.effects)
     }

@@ -1,10 +1,10 @@
 //! Operators' overrides: the part of an overlay that health checks did not write.
 
-use super::{Effect, Naming};
+use super::Naming;
+use super::clean_up::OverlayKey;
 use crate::hash::HashMap;
 use crate::ids::ServiceKey;
-use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay, VERDICT_KEYS};
-use crate::persist::Command;
+use crate::instance::{Instance, Metadata, Overlay, is_check_result_key};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ impl OverrideField {
 }
 
 fn is_check_result((key, _): &(&str, &str)) -> bool {
-    *key == KEY_WARNING || VERDICT_KEYS.contains(key)
+    is_check_result_key(key)
 }
 
 /// Returns the operators' part of `overlay`, if there is one.
@@ -60,7 +60,7 @@ pub(super) fn operator_part(overlay: &Overlay) -> Option<Overlay> {
     Some(Overlay { metadata, facts: Metadata::new(), ..*overlay }).filter(|part| *part != Overlay::default())
 }
 
-/// Returns that part without the drain, which ends by a command of its own.
+/// Returns that part without the drain, which has an end of its own.
 fn overridden_values(overlay: &Overlay) -> Option<Overlay> {
     operator_part(&Overlay { drain: None, ..overlay.clone() })
 }
@@ -94,7 +94,7 @@ impl Naming {
         published.chain(self.registry.last_known.instances(service)).filter_map(with_overrides).collect()
     }
 
-    /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do
+    /// Has the overrides of `instances` removed, which their client has deregistered, so that they do
     /// not apply to the next process at that address. They stay for an instance that is still published,
     /// unless that publication's precedence is above `newest`, so that it has arrived since.
     pub(super) fn end_overrides(&mut self, service: &ServiceKey, instances: &[Arc<Instance>], newest: u64) {
@@ -113,41 +113,25 @@ impl Naming {
         for (id, overrides) in ended.collect::<Vec<_>>() {
             self.end_drain(service, &id);
             if let Some(values) = overridden_values(&overrides) {
-                self.effects.extend(self.removal_of_overrides(service, &id));
+                self.clean_up.add(service, &id);
                 self.ending_overrides.insert((service.clone(), id), values);
             }
         }
     }
 
-    /// Repeats the removals that are still not committed, since the leader may have lost a proposal.
-    pub(super) fn retry_ending_overrides(&mut self) {
-        let overlays = &self.registry.overlays;
-        self.ending_overrides
-            .retain(|(key, id), _| overlays.get(key).is_some_and(|all| all.contains_key(id)));
-        // A member that is behind may have missed both the removal and a later override.
-        if self.fitness.is_fresh() {
-            let removals =
-                self.ending_overrides.keys().filter_map(|(key, id)| self.removal_of_overrides(key, id));
-            self.effects.extend(removals.collect::<Vec<_>>());
-        }
-    }
-
-    /// Gives up the removal of an instance's overrides once `overlay` has other ones, or none.
-    pub(super) fn follow_overrides(&mut self, key: &(ServiceKey, String), overlay: Option<&Overlay>) {
-        let has_changed = |ending: &Overlay| overlay.and_then(overridden_values).as_ref() != Some(ending);
-        if self.ending_overrides.get(key).is_some_and(has_changed) {
+    /// Gives up the removal of an instance's overrides once the committed `overlay` has other ones, or none.
+    /// A write that changes nothing counts too: an operator has set the same values again.
+    pub(super) fn follow_overrides(&mut self, key: &OverlayKey, overlay: Option<&Overlay>) {
+        let Some(ending) = self.ending_overrides.get(key) else { return };
+        let known = self.registry.overlays.get(&key.0).and_then(|all| all.get(&key.1));
+        let is_repeated = overlay == known && !self.inherited.contains_key(key);
+        if is_repeated || overlay.and_then(overridden_values).as_ref() != Some(ending) {
             self.ending_overrides.remove(key);
         }
     }
 
-    fn removal_of_overrides(&self, service: &ServiceKey, id: &str) -> Option<Effect> {
-        let overlay = Some(self.overlay_without(service, id, &OverrideField::ALL)?);
-        let command = Command::SetOverlay { service: service.clone(), metadata_id: id.to_owned(), overlay };
-        Some(Effect::Propose { command, transitions: Vec::new() })
-    }
-
     /// Returns an instance's overlay without the overrides of `fields`, or `None` if it has none of them.
-    /// Only [`Command::EndDrain`] removes a drain.
+    /// A drain stays.
     pub fn overlay_without(
         &self,
         service: &ServiceKey,

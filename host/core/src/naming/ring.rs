@@ -31,6 +31,11 @@ impl Ring {
         if 2 * members.len() > self.members.len() { Self { this: self.this, members } } else { self.clone() }
     }
 
+    /// Returns the ring of a member that probes everything by itself.
+    pub(super) fn alone(&self) -> Self {
+        Self { this: self.this, members: &self.members & &self.this.into_iter().collect() }
+    }
+
     /// Returns up to `count` other members, in order of their weight for `client`.
     pub(super) fn others(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
         let ranked = owner::ranked(&self.members, client.text());

@@ -23,6 +23,7 @@ mod proposal;
 mod reseal;
 mod slot;
 mod staged;
+mod unchanged;
 mod upload;
 
 pub use audit::{AuditedCommand, describe, range_key};
@@ -30,6 +31,7 @@ pub use audit_trim::{AuditTrim, AuditUsage};
 pub use change::ChangeCommand;
 pub use memory::MemoryRows;
 pub use reseal::{Reseal, SealedText};
+pub use unchanged::{OverlayReplacement, UnchangedRows};
 pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, split};
 
 use crate::access::{AccessCommand, AccessKey, AccessRow};
@@ -544,6 +546,8 @@ pub enum Command {
         /// Identifies the drain.
         at: Millis,
     },
+    /// Replaces overlays and removes services, each only if it is as expected.
+    ReplaceUnchanged(Box<UnchangedRows>),
 }
 
 /// The command level of this release.
@@ -688,6 +692,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::EndDrain { service, metadata_id, at } => {
             naming::replace_drain(rows, (service, metadata_id), Some(*at), None)?
         }
+        Command::ReplaceUnchanged(batch) => unchanged::replace(rows, batch)?,
         Command::BatchMetadata { service, metadata_ids, edit } => {
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }

@@ -13,15 +13,12 @@ const NO_QUORUM: Fitness = Fitness { has_quorum: false, ..Fitness::FIT };
 struct Outputs {
     /// The flag of the instance, if it is listed.
     is_enabled: Option<bool>,
-    proposals: Vec<Command>,
 }
 
 impl Lists for Outputs {
     fn record(&mut self, effect: Effect) {
-        match effect {
-            Effect::Publish(list) => self.is_enabled = list.find(IP, 80, "DEFAULT").map(|one| one.enabled),
-            Effect::Propose { command, .. } => self.proposals.push(command),
-            _ => {}
+        if let Effect::Publish(list) = effect {
+            self.is_enabled = list.find(IP, 80, "DEFAULT").map(|one| one.enabled);
         }
     }
 }
@@ -58,9 +55,9 @@ impl Cluster {
         self.network.step(node, work);
         while self.network.deliver_next(|_, _| false) {}
         for node in 0..3 {
-            let proposals = std::mem::take(&mut self.network.lists[node].proposals);
+            let writes = self.network.take_writes(node);
             if !self.muted.contains(&node) {
-                proposals.iter().for_each(|command| self.commit(command));
+                writes.iter().for_each(|write| self.commit(&write.command));
             }
         }
     }
@@ -174,11 +171,11 @@ fn expiry_at_an_isolated_member_ends_no_drain() {
 fn late_end_spares_the_drain_of_the_next_process() {
     let mut cluster = Cluster::with_drained(&connection(1));
     cluster.network.step(0, |naming, now| naming.end_connection(now, &connection(1), false));
-    let late = std::mem::take(&mut cluster.network.lists[0].proposals);
+    let late = cluster.network.take_writes(0);
     assert_eq!(late.len(), 1);
     cluster.advance(1);
     cluster.register(1, &connection(2));
     cluster.commit(&drain(2));
-    cluster.commit(&late[0]);
+    cluster.commit(&late[0].command);
     assert_eq!(cluster.flags(), [Some(false); 3]);
 }

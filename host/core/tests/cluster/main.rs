@@ -4,7 +4,8 @@
 //! clock skew, failing targets and deployments, and checks each [`Invariant`] continuously. `SEEDS=7..8 TRACE=1`
 //! replays a seed and prints its effects. Any change of the simulation gives a seed other faults, so keep a bug
 //! as a scripted scenario. `pair` has those for two nodes, `trio` for failovers
-//! and broken links, and `drains` for the end of a drain. They run on the network of `scripted`.
+//! and broken links, `drains` for the end of a drain, and `sick` for a slow commit queue and an isolated member.
+//! They run on the network of `scripted`.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
@@ -15,6 +16,7 @@ mod primaries;
 mod recovery;
 mod replay;
 mod scripted;
+mod sick;
 mod trio;
 mod world;
 
@@ -55,6 +57,7 @@ const CALM: FaultPlan = FaultPlan {
     blackouts: false,
     sdks: false,
     skew: 60,
+    commit_time: 0,
     lacks_routes: false,
     deployments: None,
     sites: false,
@@ -181,6 +184,11 @@ fn deployments_keep_their_rules_under_every_fault() {
 #[test]
 fn deployments_keep_their_rules_while_members_restart() {
     run_seeds("deploying_with_restarts", deploying_with_restarts);
+}
+
+#[test]
+fn deployments_keep_their_rules_while_commits_are_slow() {
+    run_seeds("slow_commits", |seed| FaultPlan { commit_time: 700, deployments: accident(seed), ..CALM });
 }
 
 fn with_sites(seed: u64) -> FaultPlan {

@@ -594,11 +594,12 @@ fn metadata_does_not_expire_during_the_initial_load() {
     let mut naming = Naming::default();
     naming.join(IDS[0]);
     let key = RowKey::Overlay(orders(), Instance::new("10.0.0.5", 80).metadata_id());
-    naming.apply_committed(start, RowChange { key, row: Some(Row::Overlay(Default::default())) });
+    let overlay = muster_core::Overlay { weight: Some(2.0), ..Default::default() };
+    naming.apply_committed(start, RowChange { key, row: Some(Row::Overlay(overlay)) });
     let proposes = |naming: &mut Naming, seconds| {
         let now = start + Millis::from_secs(seconds);
         naming.tick(now);
-        naming.take_effects(now).iter().any(|effect| matches!(effect, Effect::Propose { .. }))
+        naming.take_effects(now).iter().any(|effect| matches!(effect, Effect::WritesDue(_)))
     };
     assert!(!proposes(&mut naming, 0) && !proposes(&mut naming, 100));
     naming.load(start + Millis::from_secs(100));

@@ -2,7 +2,7 @@
 
 use crate::scripted::{Lists, Network, orders};
 use muster_core::check_binding::{BindingScope, BoundCheck};
-use muster_core::naming::{Effect, Naming, ProbeReport};
+use muster_core::naming::{BackgroundWrite, Effect, Naming, ProbeReport};
 use muster_core::persist::{Command, MemoryRows};
 use muster_core::plugin::{Outcome, Verdict};
 use muster_core::service::{CheckerSettings, ClusterSettings};
@@ -69,6 +69,10 @@ impl CheckedPair {
                 self.execute(node, effect, outcome);
             }
             while self.network.deliver_next(|_, _| false) {}
+            for BackgroundWrite { command, transitions } in self.network.take_writes(node) {
+                self.reason = transitions.last().map_or(self.reason.clone(), |change| format!("{change:?}"));
+                self.commit(&command);
+            }
         }
     }
 
@@ -83,10 +87,6 @@ impl CheckedPair {
             Effect::RequestOpinions { job, .. } => {
                 self.network
                     .step(node, |naming, now| naming.receive_opinions(now, job.id, &[Outcome::Failed]));
-            }
-            Effect::Propose { command, transitions } => {
-                self.reason = transitions.last().map_or(self.reason.clone(), |change| format!("{change:?}"));
-                self.commit(&command);
             }
             Effect::Publish(list) => self.is_healthy[node] = list.instances.iter().all(|one| one.healthy),
             _ => {}

@@ -1,7 +1,7 @@
 //! The network of the scripted scenarios: a test advances its clock, and delivers or drops its messages.
 
 use muster_core::cluster::{DistroMessage, MemberView, NodeId};
-use muster_core::naming::{Effect, Naming};
+use muster_core::naming::{BackgroundWrite, Effect, GroupRole, Naming, WriteKind};
 use muster_core::{Millis, ServiceKey};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -70,6 +70,17 @@ impl<const NODES: usize, L: Lists> Network<NODES, L> {
             }
         }
         result
+    }
+
+    /// Takes a batch of each kind from a node, and ends it. The first node leads.
+    pub(crate) fn take_writes(&mut self, node: usize) -> Vec<BackgroundWrite> {
+        let role = GroupRole { is_leader: node == 0, is_upgraded: true };
+        let mut writes = Vec::new();
+        for kind in WriteKind::ALL {
+            writes.extend(self.step(node, |naming, now| naming.take_writes(now, kind, role)));
+            self.step(node, |naming, now| naming.finish_writes(now, kind, true));
+        }
+        writes
     }
 
     /// Tells a node which of the others serve.

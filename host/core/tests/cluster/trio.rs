@@ -2,7 +2,7 @@
 
 use crate::scripted::{Lists, Network, id, orders};
 use muster_core::cluster::{DistroMessage, NodeId, owner};
-use muster_core::naming::{Effect, Heartbeat, Naming, OriginKind};
+use muster_core::naming::{Effect, Heartbeat, Naming, OriginKind, WriteKind};
 use muster_core::persist::{Command, MemoryRows};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ impl Lists for History {
                 let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
                 self.push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
             }
-            Effect::Propose { command: Command::SetOverlay { .. }, .. } => self.push(END_OF_OVERRIDES.into()),
+            Effect::WritesDue(WriteKind::CleanUp) => self.push(END_OF_OVERRIDES.into()),
             _ => {}
         }
     }

@@ -10,8 +10,11 @@ use super::payload::encode_server_request;
 use super::stream::ACK_TIMEOUT;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
+use muster_base::log_limit::LogLimit;
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
+use muster_core::cluster::fitness::Fitness;
+use muster_core::cluster::isolation::ReconnectPacer;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -33,13 +36,15 @@ impl GrpcServer {
     /// Periodically retries unacknowledged requests and closes dead connections.
     pub(super) async fn sweep_connections(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
         let mut withdrawn_at = None;
+        let mut pacer = ReconnectPacer::default();
         loop {
             tokio::select! {
                 () = tokio::time::sleep(SWEEP_INTERVAL) => {}
                 () = stop.cancelled() => return Ok(()),
             }
             let now = self.clock.now();
-            let is_withdrawn = self.status.fitness().is_withdrawn;
+            let Fitness { is_withdrawn, is_disconnected, .. } = self.status.fitness();
+            self.move_clients_if_isolated(now, is_disconnected, &mut pacer);
             if is_withdrawn && withdrawn_at.is_none() {
                 // Some SDKs would not notice a close, and a client keeps its instances here while it moves.
                 let clients = self.reload(0, None);
@@ -72,6 +77,19 @@ impl GrpcServer {
 }
 
 impl GrpcServer {
+    /// Asks some clients to look for the majority. They are still served, and may return.
+    fn move_clients_if_isolated(&self, now: Millis, is_disconnected: bool, pacer: &mut ReconnectPacer) {
+        static LOG_LIMIT: LogLimit = LogLimit::new();
+        let asked = pacer.select(now, is_disconnected, || {
+            let clients = self.clients_newest_first().into_iter().filter(|one| !one.is_moving());
+            clients.map(|connection| (connection.since, connection)).collect()
+        });
+        asked.iter().for_each(|connection| _ = self.reload_client(&connection.id, None));
+        if !asked.is_empty() && LOG_LIMIT.admit().is_some() {
+            tracing::warn!("this member does not reach a majority; asking its clients to try the others");
+        }
+    }
+
     /// Sends a detection request unless one is pending.
     fn detect(&self, connection: &Connection, now: Millis) {
         if connection.start_detection() {

@@ -1,7 +1,7 @@
 //! Free disk space and the reserve.
 //!
-//! A write to a full disk fails the storage, so growth stops earlier and leaves a reserve for votes and
-//! deletions. A [`Ballast`] file is released if other programs fill the disk.
+//! A write to a full disk fails the storage, so growth stops earlier and leaves a reserve for votes,
+//! verdicts, drains and deletions. A [`Ballast`] file is released if other programs fill the disk.
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::process::{Resource, getrlimit};
@@ -63,6 +63,13 @@ pub(crate) struct Ballast(PathBuf);
 impl Ballast {
     pub(crate) fn beside(path: &Path) -> Self {
         Self(path.with_extension("reserve"))
+    }
+
+    /// Releases the ballast of the data file at `path`, if less is free. Opening the file writes to it.
+    pub(crate) fn make_room_to_open(path: &Path) {
+        if DiskSpace::measure(path).is_ok_and(|space| space.free < BALLAST_BYTES) {
+            Self::beside(path).release();
+        }
     }
 
     /// Allocates the file if needed. Failure only costs the reserve.

@@ -39,7 +39,7 @@ const REPLICATION_BATCH_BYTES: usize = 512 << 10;
 /// start.
 const MEASURE_AFTER_BYTES: u64 = 256 << 10;
 /// A member whose write takes this long stops acting as if it could store entries.
-const MAX_DISK_STALL: Duration = Duration::from_secs(3);
+pub(crate) const MAX_DISK_STALL: Duration = Duration::from_secs(3);
 
 /// The state of the latest durable write.
 #[derive(Debug, Default)]

@@ -38,6 +38,7 @@ use crate::consensus::proposer::Proposal;
 use crate::error::{OpenError, ProposeError, ShutdownError, SnapshotError, StoreFailure};
 use crate::membership::group::{GroupState, RaftGroupId};
 use crate::membership::identity::IdentityRegistry;
+use crate::space::free_space::Ballast;
 use crate::space::snapshot_space::InstallSpace;
 use crate::state::change_feed::{ChangeFeed, ChangePublisher};
 use crate::state::initial_rows::InitialRows;
@@ -267,6 +268,11 @@ impl Store {
         self.0.engine.load().elections.log.is_stalled()
     }
 
+    /// Returns the duration of the latest write to the log, or of the one in progress if that is longer.
+    pub fn sync_time(&self) -> Duration {
+        self.0.engine.load().elections.log.write_latency()
+    }
+
     /// Waits for a permanent failure, after which the node should stop. Failures that reopening the file
     /// fixes do not count.
     pub fn failed(&self) -> BoxFuture<'_, StoreFailure> {
@@ -475,6 +481,7 @@ async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFil
     let feed = feed.clone();
     let error_path = path.clone();
     let opened = tokio::task::spawn_blocking(move || {
+        Ballast::make_room_to_open(&path);
         let (db, node) = Db::open(&path, node_id)?;
         if let Err(error) = db.migrate() {
             tracing::warn!(%error, "failed to migrate the data file; continuing at the next start");

@@ -5,6 +5,7 @@
 
 use crate::consensus::network::{RaftRequest, RaftResponse};
 use crate::consensus::peer_progress::ProgressReport;
+use crate::storage::log_store::MAX_DISK_STALL;
 use crate::store::{Store, StoreInner};
 use futures_util::future::{BoxFuture, join_all};
 use muster_core::cluster::fitness::Fitness;
@@ -22,6 +23,9 @@ pub enum LagCause {
     /// The entries do not fit.
     #[error("its disk is full (add space, or rebuild it)")]
     DiskFull,
+    /// A write takes seconds.
+    #[error("its disk hangs or takes seconds for a write (check the disk)")]
+    DiskStalled,
     /// Writes fail.
     #[error("its storage fails (see its log)")]
     Storage,
@@ -97,7 +101,9 @@ impl Store {
     /// Returns the most likely reason for this member to be behind.
     pub fn lag_cause(&self) -> LagCause {
         let node_state = &self.0.context.node_state;
-        if node_state.is_low_on_space() || node_state.has_declined_data() {
+        if self.sync_time() > MAX_DISK_STALL {
+            LagCause::DiskStalled
+        } else if node_state.is_low_on_space() || node_state.has_declined_data() {
             LagCause::DiskFull
         } else if self.0.fault.load().is_some() || self.ensure_intact().is_err() {
             LagCause::Storage

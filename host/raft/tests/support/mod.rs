@@ -284,6 +284,15 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::Drain { service: orders(), metadata_id: id(), at: Millis(6) },
         Command::EndDrain { service: orders(), metadata_id: id(), at: Millis(6) },
         Command::Drain { service: orders(), metadata_id: id(), at: Millis(7) },
+        Command::ReplaceUnchanged(Box::new(muster_core::persist::UnchangedRows {
+            overlays: vec![muster_core::persist::OverlayReplacement {
+                service: orders(),
+                metadata_id: "127.0.0.9:9:DEFAULT".into(),
+                expected: None,
+                new: Some(muster_core::Overlay { weight: Some(0.5), ..Default::default() }),
+            }],
+            services: vec![(service("absent"), Default::default())],
+        })),
     ]
 }
 

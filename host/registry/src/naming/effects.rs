@@ -2,20 +2,17 @@
 
 use super::PublishedServices;
 use arc_swap::ArcSwap;
-use muster_base::log_limit::LogLimit;
 use muster_cluster::MemberLinks;
-use muster_core::audit::ResourceChange;
 use muster_core::cluster::NodeId;
 use muster_core::instance::Cause;
-use muster_core::naming::{Effect, ProbeJob, ServiceSnapshot, Subscription};
-use muster_core::persist::Command;
+use muster_core::naming::{Effect, ProbeJob, ServiceSnapshot, Subscription, WriteKind};
 use muster_core::switches::Switches;
 use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::desired_state::DesiredPlugins;
 use muster_rollout::grants::PluginGrants;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 /// Sends the latest state of services to subscribers.
 pub trait Pusher: Send + Sync {
@@ -36,14 +33,8 @@ pub struct OpinionRequest {
     pub members: Vec<NodeId>,
 }
 
-/// A durable write that the naming state requests.
-#[derive(Debug)]
-pub struct Proposal {
-    /// The write.
-    pub command: Command,
-    /// The health transitions that it causes.
-    pub transitions: Vec<ResourceChange>,
-}
+/// Wakes the executor of each [`WriteKind`].
+pub type WriteSignals = Arc<[Notify; WriteKind::ALL.len()]>;
 
 /// The destinations of effects.
 pub struct EffectExecutors {
@@ -63,8 +54,8 @@ pub struct EffectExecutors {
     pub links: Option<MemberLinks>,
     /// Requests for second opinions. This queue is never full either.
     pub opinion_requests: mpsc::Sender<OpinionRequest>,
-    /// Durable writes. Dropped when the queue is full; the naming state retries.
-    pub proposals: mpsc::Sender<Proposal>,
+    /// Wakes the executors of background writes.
+    pub writes: WriteSignals,
 }
 
 impl std::fmt::Debug for EffectExecutors {
@@ -122,14 +113,8 @@ impl EffectExecutors {
                         tracing::error!("second opinions not requested: the queue is full or closed");
                     }
                 }
-                Effect::Propose { command, transitions } => {
-                    static LOG_LIMIT: LogLimit = LogLimit::new();
-                    if self.proposals.try_send(Proposal { command, transitions }).is_err()
-                        && let Some(skipped) = LOG_LIMIT.admit()
-                    {
-                        tracing::warn!(skipped, "too many pending durable writes; postponing one");
-                    }
-                }
+                Effect::WritesDue(kind) => self.writes[kind as usize].notify_one(),
+                Effect::Reloading(is_reloading) => self.published.set_reloading(is_reloading),
             }
         }
     }

@@ -240,7 +240,7 @@ mod tests {
             probes: mpsc::channel(1).0,
             links: None,
             opinion_requests: mpsc::channel(1).0,
-            proposals: mpsc::channel(1).0,
+            writes: Default::default(),
         }
     }
 

@@ -13,15 +13,17 @@ mod refusals;
 mod replication;
 mod sorted_keys;
 mod updates;
+mod writes;
 
 pub use dns_names::NameMatch;
-pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
+pub use effects::{EffectExecutors, OpinionRequest, Pusher, WriteSignals};
 pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};
 pub use published::{PublishedService, PublishedServices};
 pub use refusals::RefusalLog;
 pub(crate) use sorted_keys::SortedKeys;
 pub use updates::{ServiceUpdates, UpdateBatch};
+pub use writes::start_writes;
 
 use executor::{ExecutorState, NamingExecutor, QUEUE_CAPACITY, QueuedStep, Runner};
 use muster_base::clock::Clock;

@@ -14,6 +14,7 @@ use muster_core::naming::ServiceSnapshot;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Maximum number of changed services that wait to be stored, as they do while the disk hangs.
@@ -31,6 +32,7 @@ pub struct PublishedServices {
     unsaved: Mutex<Option<ServiceKeySet>>,
     check_rules: ArcSwap<CheckRules>,
     updates: ServiceUpdates,
+    is_reloading: AtomicBool,
 }
 
 /// The services of one namespace, sorted by group and name. Cheap to clone.
@@ -57,6 +59,15 @@ impl PublishedService {
 }
 
 impl PublishedServices {
+    /// Returns whether the lists are from before a long suspension, and are being replaced.
+    pub fn is_reloading(&self) -> bool {
+        self.is_reloading.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_reloading(&self, is_reloading: bool) {
+        self.is_reloading.store(is_reloading, Ordering::Relaxed);
+    }
+
     /// Creates an empty set of services, whose checks follow `check_rules`.
     pub fn new(check_rules: CheckRules) -> Self {
         Self { check_rules: ArcSwap::from_pointee(check_rules), ..Self::default() }

@@ -5,11 +5,9 @@
 
 pub(crate) mod busy_gate;
 pub(crate) mod pacing;
-mod proposals;
 mod test_prober;
 mod trial;
 
-pub use proposals::start_proposals;
 pub use test_prober::TestProber;
 
 use crate::naming::NamingHandle;

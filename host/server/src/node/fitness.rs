@@ -71,10 +71,14 @@ impl FitnessMonitor {
         let raft = self.store.status();
         let peers = self.store.take_peer_progress();
         let voters = raft.members.iter().filter(|member| member.voter).map(|member| member.id);
-        let is_sole_voter = voters.eq([raft.node_id]);
+        let is_sole_voter = voters.clone().eq([raft.node_id]);
+        let linked = self.links.as_ref().map(MemberLinks::connected).unwrap_or_default();
+        let reached = voters.clone().filter(|id| *id == raft.node_id || linked.contains(id)).count();
         let seen = Observation {
             data: data_state(not_loaded.as_ref(), &join_state),
             has_quorum: self.reaches_leader(&raft),
+            reaches_majority: 2 * reached > voters.count(),
+            is_reloading: self.binder.naming.published().is_reloading(),
             is_sole_voter,
             is_founder: self.store.is_founder(),
             yielded_to: self.links.as_ref().and_then(MemberLinks::yielded_to),
@@ -144,6 +148,9 @@ impl FitnessMonitor {
             ),
             Defect::MissingKey => {
                 Some("it lacks an encryption key that a secret needs and another member has".into())
+            }
+            Defect::Starting if seen.is_reloading => {
+                Some("it was suspended for long, and is loading the instances from another member".into())
             }
             Defect::Starting | Defect::Removed | Defect::Damaged => None,
         }

@@ -30,9 +30,6 @@ use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Capacity of the proposal queue. Further proposals are dropped, and the naming state retries them.
-const MAX_QUEUED_PROPOSALS: usize = 65_536;
-
 pub(super) struct RegistryInputs {
     pub(super) rows: InitialRows,
     pub(super) requests: NamingSender,
@@ -262,7 +259,7 @@ async fn start_tasks(
     let StartContext { settings, stages, clock, secrets, store, links, .. } = context;
     let RegistryParts { naming, push, grpc_naming, binder, .. } = parts;
     let (probes, probe_jobs) = mpsc::channel(settings.health.max_in_flight.get());
-    let (proposals, commands) = mpsc::channel(MAX_QUEUED_PROPOSALS);
+    let writes = naming::WriteSignals::default();
     let (opinion_requests, opinion_receiver) = mpsc::channel(settings.probe_limits().opinion_requests());
     let pushers: Vec<Arc<dyn Pusher>> = vec![Arc::new(push.clone()), grpc_naming.clone()];
     let executors = EffectExecutors {
@@ -274,7 +271,7 @@ async fn start_tasks(
         probes,
         links: links.clone(),
         opinion_requests,
-        proposals,
+        writes: writes.clone(),
     };
     let member = links.is_some().then_some(NodeId(store.node_id()));
     let inputs = setup::NamingInputs { rows, inbox, executors, member, fitness: context.status.fitness() };
@@ -301,7 +298,7 @@ async fn start_tasks(
             opinion_receiver,
         );
     }
-    probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
+    naming::start_writes(&stages.work, &writes, naming, store, clock);
     Ok(())
 }
 

@@ -23,7 +23,7 @@ const START_PATIENCE: Millis = Millis::from_secs(15);
 /// Why a member is unfit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
-    /// It has no durable data yet, or has not caught up since its start.
+    /// It has no durable data yet, has not caught up since its start, or reloads after a long suspension.
     Starting,
     /// It has been missing a committed entry, or a leader that others have, for [`STALE_AFTER`].
     Stale,
@@ -48,6 +48,8 @@ pub struct Fitness {
     pub has_quorum: bool,
     /// Whether its durable data has been up to date since its start.
     pub has_caught_up: bool,
+    /// Whether it serves without connections to a majority. A quorum that is lost to overload is not that.
+    pub is_disconnected: bool,
 }
 
 impl Default for Fitness {
@@ -58,10 +60,16 @@ impl Default for Fitness {
 
 impl Fitness {
     /// A member that is fit.
-    pub const FIT: Self = Self { defect: None, is_withdrawn: false, has_quorum: true, has_caught_up: true };
+    pub const FIT: Self = Self {
+        defect: None,
+        is_withdrawn: false,
+        has_quorum: true,
+        has_caught_up: true,
+        is_disconnected: false,
+    };
     /// A member that has just started.
     pub const STARTING: Self =
-        Self { defect: Some(Defect::Starting), is_withdrawn: false, has_quorum: false, has_caught_up: false };
+        Self { defect: Some(Defect::Starting), has_quorum: false, has_caught_up: false, ..Self::FIT };
 
     /// Returns whether the member has no defect and a quorum.
     pub fn is_fit(self) -> bool {
@@ -159,6 +167,10 @@ pub struct Observation {
     pub data: DataState,
     /// Whether it is in contact with a leader that has a quorum.
     pub has_quorum: bool,
+    /// Whether it has connections to a majority of the voters, counting itself.
+    pub reaches_majority: bool,
+    /// Whether it is loading the ephemeral instances from a member that ran while it was suspended.
+    pub is_reloading: bool,
     /// Whether it is the only voter of its group, as after running standalone or after a restore.
     pub is_sole_voter: bool,
     /// Whether it started its group without data. A restored or recovered member did not.
@@ -250,17 +262,20 @@ impl FitnessTracker {
             DataState::Removed => Some((Defect::Removed, true)),
             _ if self.is_outsider || seen.yielded_to.is_some() => Some((Defect::Refused, true)),
             DataState::Missing => Some((Defect::Starting, seen.members > 1)),
+            _ if seen.is_reloading => Some((Defect::Starting, true)),
             _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
             DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),
             _ if seen.lacks_key => Some((Defect::MissingKey, has_better_peer)),
             DataState::Loaded | DataState::CaughtUp => None,
         };
-        Fitness {
+        let fitness = Fitness {
             defect: unfit.map(|(defect, _)| defect),
             is_withdrawn: unfit.is_some_and(|(_, withdraws)| withdraws),
             has_quorum,
             has_caught_up: data == DataState::CaughtUp,
-        }
+            is_disconnected: false,
+        };
+        Fitness { is_disconnected: fitness.is_ready() && !has_quorum && !seen.reaches_majority, ..fitness }
     }
 }
 

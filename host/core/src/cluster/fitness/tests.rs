@@ -22,6 +22,8 @@ fn at(applied: u64, committed: u64) -> Observation {
     Observation {
         data: DataState::CaughtUp,
         has_quorum: true,
+        reaches_majority: true,
+        is_reloading: false,
         is_sole_voter: false,
         is_founder: false,
         yielded_to: None,

@@ -6,6 +6,7 @@
 
 use crate::naming::TargetId;
 use crate::plugin::Outcome;
+use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -13,6 +14,8 @@ pub(super) struct DeferredResults {
     targets: BTreeSet<TargetId>,
     /// The health that targets have reached by their thresholds.
     transitions: BTreeMap<TargetId, bool>,
+    /// Since when there have been such transitions, unless the member's own lists have them.
+    pub waiting_since: Option<Millis>,
 }
 
 impl DeferredResults {
@@ -33,6 +36,12 @@ impl DeferredResults {
     pub(super) fn remove(&mut self, id: TargetId) {
         self.targets.remove(&id);
         self.transitions.remove(&id);
+    }
+
+    /// Updates [`Self::waiting_since`] after a step. A backlog that begins now counts from `since`.
+    pub(super) fn update_backlog(&mut self, since: Millis, is_waiting: bool) {
+        let has_any = is_waiting && !self.transitions.is_empty();
+        self.waiting_since = has_any.then(|| self.waiting_since.unwrap_or(since));
     }
 
     pub(super) fn forget_transitions(&mut self) {

@@ -57,7 +57,7 @@ impl HealthChecks {
             && self.cut_off_since.is_none()
             && !self.ring.others(&probe.client, 1).is_empty();
         let failures = may_ask.then(|| probe.state.counts.failures())?;
-        let subject = self.subject(registry, id).filter(|subject| subject.is_healthy())?;
+        let subject = self.subject(registry, id).filter(|subject| self.expected_health(*subject))?;
         (failures + 1 >= self.resolve(subject).profile.fall && self.checks_here(id)).then_some(subject)
     }
 }

@@ -64,7 +64,7 @@ impl HealthChecks {
     }
 
     pub(super) fn propose_facts(&mut self, subject: Subject<'_>, facts: Metadata) {
-        self.proposals.set_facts(subject.service.key, subject.instance.metadata_id(), facts);
+        self.pending.set_facts(subject.service.key, subject.instance.metadata_id(), facts);
     }
 
     /// Updates the published facts from the target's last verdict. `healthy` includes a transition that is
@@ -127,6 +127,10 @@ impl HealthChecks {
         let next: Metadata = next.into_iter().collect();
         if next != published {
             self.propose_facts(subject, next.clone());
+        } else if self.mask_of(subject) != Some(FactMask::Ended)
+            && let Some(row) = self.pending.find(subject)
+        {
+            row.facts = None;
         }
         self.await_commit(now, id, subject, next, (&verdict, healthy));
     }

@@ -8,7 +8,6 @@ use crate::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
 use crate::ids::ClientId;
 use crate::instance::{KEY_FAILED_BINDING, Overlay};
 use crate::naming::TargetId;
-use crate::persist::MetadataEdit;
 use crate::plugin::Verdict;
 use crate::time::Millis;
 
@@ -44,7 +43,7 @@ impl HealthChecks {
             finding,
             reason: reason.map(Into::into),
         };
-        if subject.instance.ephemeral { self.updates.push(update) } else { self.proposals.record(update) }
+        if subject.instance.ephemeral { self.updates.push(update) } else { self.pending.record(update) }
     }
 
     /// Reports a pass, unless the record has it. A committed failure still wins.
@@ -107,19 +106,22 @@ impl HealthChecks {
         let has_holder =
             self.probes.get(id).is_some_and(|probe| matches!(probe.client, ClientId::Connection(_)));
         if healthy && has_holder {
+            if let Some(row) = self.pending.find(subject) {
+                row.health.take_if(|pending| !pending.healthy);
+            }
             self.report_with_reason(id, subject, Finding::Recovered, Some(reason));
             return !subject.instance.check.is_retained();
         }
         let check = self.resolve(subject);
         let stamp = self.failure_stamp(id, subject, &check);
-        self.proposals.set_health(subject, healthy, reason, stamp.map(|stamp| &**stamp));
+        self.pending.set_health(subject, Some(id), (healthy, reason), stamp.map(|stamp| &**stamp));
         true
     }
 
     /// Proposes the recovery that the probing member has found, for a client that is connected to this one.
     pub(in crate::naming) fn confirm_recovery(&mut self, subject: Subject<'_>, reason: &str) {
         if !subject.is_healthy() {
-            self.proposals.set_health(subject, true, reason, None);
+            self.pending.set_health(subject, None, (true, reason), None);
         }
     }
 
@@ -136,19 +138,9 @@ impl HealthChecks {
         }
         let revisions = stamp.map(|stamp| stored.followed_by(stamp));
         if subject.instance.ephemeral {
-            self.stamp(subject, KEY_FAILED_BINDING, revisions.as_ref().map(Revisions::as_str));
+            self.pending.set_value(subject, KEY_FAILED_BINDING, revisions.as_ref().map(Revisions::as_str));
         } else {
             self.report(id, subject, Finding::StillFailing(revisions.unwrap_or_default()));
         }
-    }
-
-    /// Proposes to store or remove the overlay's value under `key`, unless that changes nothing.
-    pub(super) fn stamp(&mut self, subject: Subject<'_>, key: &str, stamp: Option<&str>) {
-        let edit = match stamp {
-            _ if subject.stamp(key) == stamp => return,
-            Some(stamp) => MetadataEdit::Put([(key, stamp)].into_iter().collect()),
-            None => MetadataEdit::Remove(vec![key.into()]),
-        };
-        self.proposals.edit_overlay(subject, edit, None);
     }
 }

@@ -150,12 +150,8 @@ impl HealthChecks {
                 self.show_warning(subject, None);
                 self.propose_no_facts(subject);
                 if !subject.is_healthy() {
-                    self.proposals.set_health(
-                        subject,
-                        true,
-                        "host.no-check no health check covers the instance",
-                        None,
-                    );
+                    let reason = "host.no-check no health check covers the instance";
+                    self.pending.set_health(subject, None, (true, reason), None);
                 }
             }
         }

@@ -5,9 +5,10 @@
 //! the client registered.
 //!
 //! [`HealthChecks`] reads the registry, in which it sets only the target of a publication.
-//! Everything else leaves it as an effect, such as a probe or a proposal, as a finding, or as a mask
-//! of facts.
+//! Everything else leaves it as an effect, such as a probe, as a pending write, as a finding, or as a
+//! correction of this member's lists.
 
+mod alone;
 mod batches;
 mod busy_slots;
 mod capacity;
@@ -27,6 +28,7 @@ mod limits;
 mod opinions;
 mod outdated_facts;
 mod parked;
+mod pending;
 mod primary_records;
 mod probe;
 mod proposals;
@@ -66,14 +68,15 @@ use crate::switches::Switches;
 use crate::time::Millis;
 use crate::unchecked::MAX_UNCHECKED_SERVICES;
 use crate::wheel::TimerWheel;
+use alone::SoleJudge;
 use batches::Batches;
 use deferred::DeferredResults;
 use lateness::Lateness;
 use leftovers::Leftovers;
 use opinions::OpinionQueue;
+use pending::PendingVerdicts;
 use primary_records::PrimaryRecords;
 use probe::ProbeScheduler;
-use proposals::Proposals;
 use selection::ResolvedCheck;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -128,7 +131,8 @@ pub(super) struct HealthChecks {
     masks: ServiceMap<FactMasks>,
     /// Services whose masks or notes have changed.
     remasked: Vec<ServiceKey>,
-    proposals: Proposals,
+    pending: PendingVerdicts,
+    sole_judge: SoleJudge,
     effects: Vec<Effect>,
     random: u64,
 }
@@ -158,7 +162,8 @@ impl HealthChecks {
             primaries: PrimaryRecords::default(),
             masks: ServiceMap::default(),
             remasked: Vec::new(),
-            proposals: Proposals::default(),
+            pending: PendingVerdicts::default(),
+            sole_judge: SoleJudge::default(),
             effects: Vec::new(),
             random: seed | 1,
         }
@@ -208,8 +213,12 @@ impl HealthChecks {
         if has_job {
             Some(super::JOB_IN_PROGRESS)
         } else {
-            let all =
-                [self.timers.next_deadline(), self.lateness.expires_at(), self.primaries.next_deadline()];
+            let all = [
+                self.timers.next_deadline(),
+                self.lateness.expires_at(),
+                self.primaries.next_deadline(),
+                self.sole_judge.ends_at,
+            ];
             all.into_iter().flatten().min()
         }
     }
@@ -219,6 +228,7 @@ impl HealthChecks {
         self.follow_rules(now, registry);
         self.lateness.expire(now);
         self.primaries_due(now);
+        self.own_verdicts_due(now);
         let mut due = Vec::new();
         self.timers.advance(now, |timer| due.push(timer));
         for timer in due {
@@ -237,14 +247,27 @@ impl HealthChecks {
         self.start_queued(now, registry);
     }
 
-    /// Appends the effects since the last call. A member that misses durable writes drops its proposals,
-    /// which would be committed when it returns. The next check finds again what still holds.
-    pub(super) fn take_effects(&mut self, effects: &mut Vec<Effect>) {
+    /// Appends the effects since the last call. A member that misses durable writes drops its pending
+    /// results, which would be committed when it returns. The next check finds again what still holds.
+    pub(super) fn take_effects(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         effects.extend(std::mem::take(&mut self.effects));
-        let proposals = std::mem::take(&mut self.proposals);
-        if self.cut_off_since.is_none() {
-            proposals.append_to(self.date, effects);
+        self.pending.date_new_rows(now);
+        let since = self.pending.waiting_since().unwrap_or(now);
+        if self.cut_off_since.is_some() && !self.pending.is_empty() {
+            for (id, healthy) in self.pending.clear() {
+                if self.probes.get(id).is_some() {
+                    self.deferred.add_transition(id, healthy);
+                }
+            }
         }
+        self.deferred.update_backlog(since, self.cut_off_since.is_some() && !self.is_alone());
+    }
+
+    /// Returns the health that the next verdict is compared with. It includes a transition that is not
+    /// committed yet, so that a slow write is not repeated, and a recovery takes it back.
+    fn expected_health(&self, subject: Subject<'_>) -> bool {
+        let own = self.is_alone().then(|| self.sole_judge.health_of(subject)).flatten();
+        own.or_else(|| self.pending.health_of(subject)).unwrap_or_else(|| subject.is_healthy())
     }
 
     /// Returns the services whose masks have changed since the last call.
@@ -268,6 +291,7 @@ impl HealthChecks {
             checks_running: self.probes.running(),
             checks_waiting: self.probes.waiting() + self.opinions.queued(),
             checks_late_by: self.lateness.delay(),
+            verdicts_waiting_since: self.pending.waiting_since().or(self.deferred.waiting_since),
             damped: self.probes.suppressed,
             damped_total: self.probes.suppressions,
             warned: self.probes.warned.first(MAX_WARNED_SERVICES),

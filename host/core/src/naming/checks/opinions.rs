@@ -85,9 +85,10 @@ impl HealthChecks {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
+        let is_healthy = self.expected_health(subject);
         let Some(probe) = self.probes.get_mut(id) else { return true };
         // A starting instance may pass before the opinions arrive, so they must not fail it.
-        let was_healthy = subject.is_healthy() && !probe.is_starting(now);
+        let was_healthy = is_healthy && !probe.is_starting(now);
         let request = OpinionRequest { deadline: OptionalDeadline::default(), was_healthy, is_early: false };
         probe.opinion_request.take_if(|pending| pending.deadline.time().is_some_and(|end| end <= now));
         if let Some(pending) = &mut probe.opinion_request {
@@ -208,7 +209,7 @@ impl HealthChecks {
             }
             return;
         };
-        if subject.is_healthy() == healthy || !still_counts {
+        if self.expected_health(subject) == healthy || !still_counts {
             return;
         }
         if self.cut_off_since.is_some() {

@@ -82,7 +82,7 @@ impl HealthChecks {
         self.set_mask(service.key, id, Some(FactMask::Ended));
         let address = id.rsplit_once(':').map_or(id, |(address, _)| address);
         if self.ring.owns(&ClientId::Address { address: address.into(), ephemeral: false }) {
-            self.proposals.set_facts(service.key, id.to_owned(), Metadata::new());
+            self.pending.set_facts(service.key, id.to_owned(), Metadata::new());
         }
     }
 
@@ -109,7 +109,7 @@ impl HealthChecks {
         {
             self.set_mask(service.key, id, None);
             // A member that is catching up must not remove the facts of a later registration.
-            self.proposals.cancel_facts(service.key, id);
+            self.pending.cancel_removal_of_facts(service.key, id);
         }
         self.leftovers.follow_overlay(service.key, new);
         // If its check is disabled, these have to be withdrawn.

@@ -164,7 +164,7 @@ impl HealthChecks {
         let Some(local) = self.primaries.by_service.get_mut(service.key) else {
             let needs_record = declares_single_primary(service);
             if needs_record && may_propose {
-                self.proposals.start_primary(service.key, passing_with_role(service));
+                self.pending.new_primaries.insert(service.key.clone());
             }
             return needs_record;
         };
@@ -213,7 +213,7 @@ impl HealthChecks {
             let revision = record.revision_of(server);
             let report =
                 RoleReport { is_unchecked, ..RoleReport::new(server.clone(), revision, observation) };
-            self.proposals.report_role(service.key, report);
+            self.pending.report_role(service.key, report);
         }
         if let Some(local) = self.primaries.by_service.get_mut(service.key) {
             local.absent_since = absent_since;
@@ -239,7 +239,7 @@ fn client_of(server: &str) -> ClientId {
     ClientId::Address { address: address_of(server).into(), ephemeral: false }
 }
 
-fn passing_with_role(service: ServiceView<'_>) -> Vec<String> {
+pub(super) fn passing_with_role(service: ServiceView<'_>) -> Vec<String> {
     let listed =
         service.entry.and_then(|entry| entry.snapshot.as_ref()).into_iter().flat_map(|one| &one.instances);
     let passing = listed.filter(|one| one.healthy && one.check.has_role && one.check.revision().is_some());

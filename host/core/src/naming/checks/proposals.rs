@@ -1,22 +1,34 @@
-//! The durable writes that result from checks, batched within a step.
+//! Builds the durable writes for [pending results](super::pending), from the state at that moment.
 
-use super::Subject;
+use super::HealthChecks;
+use super::pending::{PendingHealth, PendingRow};
+use super::primary_records::passing_with_role;
 use crate::audit::{self, ResourceChange};
 use crate::check_state::{CheckUpdate, Revisions};
-use crate::ids::ServiceKey;
-use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata};
-use crate::naming::Effect;
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
+use crate::naming::MAX_STEP_ITEMS;
+use crate::naming::registry::{Registry, ServiceView};
+use crate::naming::writes::BackgroundWrite;
 use crate::persist::{Command, HealthTransition, MetadataEdit};
-use crate::primary::{PrimaryOp, RoleReport};
+use crate::primary::{PrimaryOp, PrimaryRecord, RoleReport, address_of};
 use crate::time::Millis;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of services in a batch. Each takes a command, and clients' writes wait behind these.
+const MAX_BATCH_SERVICES: usize = 256;
+/// Maximum number of transitions in one command, and so in its audit entry.
+const MAX_COMMAND_TRANSITIONS: usize = 32;
+/// Maximum number of check records in one command, which has no audit entry.
+const MAX_COMMAND_UPDATES: usize = 256;
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
 type EditedInstance = (String, Option<ResourceChange>);
 
-/// Results that wait to be proposed.
+/// The results of one batch, grouped by command.
 #[derive(Debug, Default)]
-pub(super) struct Proposals {
+struct Batch {
+    services: BTreeSet<ServiceKey>,
     /// By `ip:port:cluster`.
     facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
     /// Those of persistent instances.
@@ -32,58 +44,78 @@ pub(super) struct Proposals {
     other_roles: BTreeMap<ServiceKey, Vec<RoleReport>>,
 }
 
-impl Proposals {
-    pub(super) fn is_empty(&self) -> bool {
-        let Self { facts, transitions, updates, edits, new_primaries, passing_roles, other_roles } = self;
-        let has_no_roles = new_primaries.is_empty() && passing_roles.is_empty() && other_roles.is_empty();
-        facts.is_empty() && transitions.is_empty() && updates.is_empty() && edits.is_empty() && has_no_roles
-    }
-
-    pub(super) fn start_primary(&mut self, service: &ServiceKey, passing: Vec<String>) {
-        self.new_primaries.insert(service.clone(), passing);
-    }
-
-    pub(super) fn report_role(&mut self, service: &ServiceKey, report: RoleReport) {
-        let is_passing = report.observation.is_some_and(|observation| observation.is_passing);
-        let reports = if is_passing { &mut self.passing_roles } else { &mut self.other_roles };
-        reports.entry(service.clone()).or_default().push(report);
-    }
-
-    pub(super) fn set_facts(&mut self, service: &ServiceKey, id: String, facts: Metadata) {
-        self.facts.entry(service.clone()).or_default().insert(id, facts);
-    }
-
-    pub(super) fn cancel_facts(&mut self, service: &ServiceKey, id: &str) {
-        self.facts.get_mut(service).and_then(|pending| pending.remove(id));
-    }
-
-    pub(super) fn record(&mut self, update: CheckUpdate) {
-        self.updates.push(update);
-    }
-
-    pub(super) fn edit_overlay(
+impl Batch {
+    /// Adds the results that differ from the committed state, and returns whether there are any.
+    /// Nothing is stored for an instance that has left, but what is stored may be removed.
+    fn add(
         &mut self,
-        subject: Subject<'_>,
-        edit: MetadataEdit,
-        transition: Option<ResourceChange>,
-    ) {
-        let edits = self.edits.entry((subject.service.key.clone(), edit)).or_default();
-        edits.push((subject.instance.metadata_id(), transition));
+        service: ServiceView<'_>,
+        record: Option<&PrimaryRecord>,
+        id: &str,
+        row: &PendingRow,
+    ) -> bool {
+        let key = service.key;
+        let no_overlay = Overlay::default();
+        let overlay = service.overlays.and_then(|all| all.get(id)).unwrap_or(&no_overlay);
+        let snapshot = service.entry.and_then(|entry| entry.snapshot.as_ref());
+        let is_listed = snapshot.is_some_and(|snapshot| snapshot.instances.get_by_id(id).is_some());
+        let client = ClientId::Address { address: address_of(id).into(), ephemeral: false };
+        let persistent = service.entry.and_then(|entry| entry.publications.get(&client)?.instances.first());
+        let mut has_any = false;
+
+        let is_transition = |health: &&PendingHealth| {
+            if health.is_ephemeral {
+                overlay.is_failed() == health.healthy && (is_listed || health.healthy)
+            } else {
+                persistent.is_some_and(|stored| stored.healthy != health.healthy)
+            }
+        };
+        let transition = row.health.as_ref().filter(is_transition);
+        if let Some(health) = transition {
+            self.add_transition(key, id, health);
+            has_any = true;
+        }
+        for (name, value) in &row.values {
+            let has_lost_its_failure =
+                *name == KEY_FAILED_BINDING && (transition.is_some() || !overlay.is_failed());
+            let edit = match value {
+                _ if has_lost_its_failure || overlay.metadata.get(name) == value.as_deref() => continue,
+                Some(_) if !is_listed => continue,
+                Some(value) => MetadataEdit::Put([(*name, value.as_str())].into_iter().collect()),
+                None => MetadataEdit::Remove(vec![(*name).into()]),
+            };
+            self.edits.entry((key.clone(), edit)).or_default().push((id.to_owned(), None));
+            has_any = true;
+        }
+        let are_new = |facts: &&Metadata| **facts != overlay.facts && (is_listed || facts.is_empty());
+        if let Some(facts) = row.facts.as_ref().filter(are_new) {
+            self.facts.entry(key.clone()).or_default().insert(id.to_owned(), facts.clone());
+            has_any = true;
+        }
+        for update in &row.updates {
+            if persistent.is_some_and(|stored| stored.check.updated(update) != stored.check) {
+                self.updates.push(update.clone());
+                has_any = true;
+            }
+        }
+        let is_current =
+            |one: &&RoleReport| record.is_some_and(|record| record.revision_of(id) == one.revision);
+        if let Some(report) = row.role.as_ref().filter(is_current) {
+            let is_passing = report.observation.is_some_and(|observation| observation.is_passing);
+            let reports = if is_passing { &mut self.passing_roles } else { &mut self.other_roles };
+            reports.entry(key.clone()).or_default().push(report.clone());
+            has_any = true;
+        }
+        self.services.extend(has_any.then(|| key.clone()));
+        has_any
     }
 
-    /// Proposes a transition. A failure is stored with the `stamp` of its check.
-    pub(super) fn set_health(
-        &mut self,
-        subject: Subject<'_>,
-        healthy: bool,
-        reason: &str,
-        stamp: Option<&str>,
-    ) {
-        let service = subject.service.key.clone();
-        let address = subject.instance.address();
-        let transition = audit::health_transition(&service, &address, healthy, reason);
-        if !subject.instance.ephemeral {
-            let failed = stamp.filter(|_| !healthy).map(Revisions::parse).unwrap_or_default();
+    fn add_transition(&mut self, service: &ServiceKey, id: &str, health: &PendingHealth) {
+        let (service, address) = (service.clone(), address_of(id).to_owned());
+        let (healthy, stamp) = (health.healthy, health.stamp.as_deref());
+        let transition = audit::health_transition(&service, &address, healthy, &health.reason);
+        if !health.is_ephemeral {
+            let failed = stamp.map(Revisions::parse).unwrap_or_default();
             return self
                 .transitions
                 .push((HealthTransition { service, address, healthy, failed }, transition));
@@ -94,40 +126,76 @@ impl Proposals {
             let stamp = stamp.map(|stamp| (KEY_FAILED_BINDING, stamp));
             MetadataEdit::Put(stamp.into_iter().chain([(KEY_CHECKED, CHECK_FAILED)]).collect())
         };
-        self.edit_overlay(subject, edit, Some(transition));
+        self.edits.entry((service, edit)).or_default().push((id.to_owned(), Some(transition)));
     }
 
-    pub(super) fn append_to(self, date: Millis, effects: &mut Vec<Effect>) {
-        let mut propose = |command, transitions| effects.push(Effect::Propose { command, transitions });
+    fn into_writes(self, date: Millis) -> Vec<BackgroundWrite> {
+        let mut writes = Vec::new();
+        let mut write = |command, transitions| writes.push(BackgroundWrite { command, transitions });
         let primary = |service, op| Command::Primary { service, op, at: date };
         for (service, passing) in self.new_primaries {
-            propose(primary(service, PrimaryOp::Start { passing }), Vec::new());
+            write(primary(service, PrimaryOp::Start { passing }), Vec::new());
         }
         // Lists hold back a primary until it is recorded, so its report precedes its facts.
         for (service, reports) in self.passing_roles {
-            propose(primary(service, PrimaryOp::Report(reports)), Vec::new());
+            write(primary(service, PrimaryOp::Report(reports)), Vec::new());
         }
         // Facts precede the health: the protection threshold may show an unhealthy primary as healthy.
-        for (service, facts) in self.facts.into_iter().filter(|(_, facts)| !facts.is_empty()) {
-            propose(Command::SetFacts { service, facts }, Vec::new());
+        for (service, facts) in self.facts {
+            write(Command::SetFacts { service, facts }, Vec::new());
         }
-        if !self.updates.is_empty() {
-            propose(Command::RecordChecks(self.updates), Vec::new());
+        // Facts precede the pass that lists a newcomer, and that precedes the health of a promoted server.
+        for part in self.updates.chunks(MAX_COMMAND_UPDATES) {
+            write(Command::RecordChecks(part.to_vec()), Vec::new());
         }
-        if !self.transitions.is_empty() {
-            let (transitions, changes) = self.transitions.into_iter().unzip();
-            propose(Command::SetHealth { transitions }, changes);
+        for part in self.transitions.chunks(MAX_COMMAND_TRANSITIONS) {
+            let (transitions, changes) = part.iter().cloned().unzip();
+            write(Command::SetHealth { transitions }, changes);
         }
         for ((service, edit), edits) in self.edits {
-            let (metadata_ids, changes): (_, Vec<_>) = edits.into_iter().unzip();
-            propose(
-                Command::BatchMetadata { service, metadata_ids, edit },
-                changes.into_iter().flatten().collect(),
-            );
+            for part in edits.chunks(MAX_COMMAND_TRANSITIONS) {
+                let (metadata_ids, changes): (_, Vec<_>) = part.iter().cloned().unzip();
+                let command =
+                    Command::BatchMetadata { service: service.clone(), metadata_ids, edit: edit.clone() };
+                write(command, changes.into_iter().flatten().collect());
+            }
         }
         // Lists follow these at once, and their events need the reason that comes with the health.
         for (service, reports) in self.other_roles {
-            propose(primary(service, PrimaryOp::Report(reports)), Vec::new());
+            write(primary(service, PrimaryOp::Report(reports)), Vec::new());
         }
+        writes
+    }
+}
+
+impl HealthChecks {
+    pub(in crate::naming) fn has_pending_verdicts(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Returns the writes for the oldest pending results, and the number of their rows.
+    pub(in crate::naming) fn take_verdicts(&mut self, registry: &Registry) -> (Vec<BackgroundWrite>, usize) {
+        let mut batch = Batch::default();
+        while batch.new_primaries.len() < MAX_BATCH_SERVICES
+            && let Some(service) = self.pending.new_primaries.pop_first()
+        {
+            if self.primary_record(&service).is_none() {
+                let passing = passing_with_role(registry.view(&service));
+                batch.new_primaries.insert(service, passing);
+            }
+        }
+        let mut visits = 0;
+        let rows = self.pending.fill_batch(|service, id, row| {
+            visits += 1;
+            let record = self.primaries.by_service.get(service).map(|local| &*local.record);
+            let has_room = visits <= MAX_STEP_ITEMS && batch.services.len() < MAX_BATCH_SERVICES;
+            has_room.then(|| batch.add(registry.view(service), record, id, row))
+        });
+        let rows = rows + batch.new_primaries.len();
+        (batch.into_writes(self.date), rows)
+    }
+
+    pub(in crate::naming) fn finish_verdicts(&mut self, now: Millis, is_committed: bool) {
+        self.pending.finish_batch(now, is_committed);
     }
 }

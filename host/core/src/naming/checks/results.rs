@@ -1,6 +1,7 @@
 //! Applies the result of a probe to its target, in three steps: weigh the verdict, decide on the instance's
 //! health, and emit the effects.
 
+use super::alone::is_silent;
 use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject};
 use crate::check_timing;
@@ -40,6 +41,8 @@ struct WeighedVerdict {
     weight: Weight,
     /// Whether it is a pass that had a saved state to compare with, or needs none.
     has_passed: bool,
+    /// Whether it is a failure without an answer.
+    is_silent: bool,
     /// The saved state that the probe started from, for second opinions.
     start_state: Vec<u8>,
 }
@@ -98,6 +101,7 @@ impl HealthChecks {
             && probe.registration == record.registration
             && !record.is_newcomer();
         let is_baseline = probe.save_state(report.state.take());
+        let is_silent = is_silent(report, check);
         let verdict = &mut report.verdict;
         self.track_gap(now, id, verdict);
         if is_baseline {
@@ -108,7 +112,8 @@ impl HealthChecks {
             self.track_warning(id, subject, verdict, check);
         }
         let has_passed = verdict.outcome.is_pass() && !is_baseline;
-        let is_repeated = self.deferred.take_if_repeated(id, verdict.outcome);
+        let is_repeated = self.deferred.take_if_repeated(id, verdict.outcome)
+            || self.repeats_own_verdict(id, subject, verdict.outcome);
         // Another process may have taken the address, and would get calls on the pass of the last one.
         let ends_inherited_pass = probes_successor
             && check.coverage.holds_back()
@@ -123,7 +128,7 @@ impl HealthChecks {
         } else {
             Weight::Counted
         };
-        Some(WeighedVerdict { verdict: verdict.clone(), weight, has_passed, start_state })
+        Some(WeighedVerdict { verdict: verdict.clone(), weight, has_passed, is_silent, start_state })
     }
 
     /// Records the verdict with the target's earlier ones, and returns what follows from them.
@@ -138,7 +143,7 @@ impl HealthChecks {
         let is_failure = report.verdict.outcome.is_failure();
         let is_certain = weight == Weight::Certain || roles::is_second_primary(&report.verdict);
         // A starting instance is treated like one that has failed before, so it stays pending.
-        let counts_as_healthy = subject.is_healthy() && weight != Weight::Expected;
+        let counts_as_healthy = self.expected_health(subject) && weight != Weight::Expected;
         let is_decisive = matches!(weight, Weight::Sufficient | Weight::Certain);
         let is_fresh = self.cut_off_since.is_none();
         match self.probes.finish(now, id, report, counts_as_healthy, is_decisive, &check.profile) {
@@ -153,7 +158,7 @@ impl HealthChecks {
     /// Carries out the decision, and reports where the verdict differs from the replicated state.
     fn emit(&mut self, now: Millis, probed: Probed<'_>, weighed: &WeighedVerdict, decision: HealthDecision) {
         let Probed { id, subject, check } = probed;
-        let WeighedVerdict { verdict, has_passed, start_state, .. } = weighed;
+        let WeighedVerdict { verdict, has_passed, is_silent, start_state, .. } = weighed;
         let new_health = match decision {
             HealthDecision::Keep => None,
             HealthDecision::Review => {
@@ -175,10 +180,11 @@ impl HealthChecks {
         } else {
             self.report_gap(now, id, subject);
         }
-        let is_healthy = new_health.unwrap_or_else(|| subject.is_healthy());
+        let is_healthy = new_health.unwrap_or_else(|| self.expected_health(subject));
+        self.judge_alone((id, subject, check), (verdict, *is_silent), is_healthy);
         self.update_facts(id, subject, check, is_healthy);
         self.report_role(now, id, subject, check, is_healthy);
-        if self.cut_off_since.is_some() && !self.proposals.is_empty() {
+        if self.cut_off_since.is_some() && !self.pending.is_empty() {
             self.deferred.add(id);
         }
         if *has_passed || verdict.outcome.is_failure() {

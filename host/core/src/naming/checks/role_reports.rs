@@ -98,7 +98,7 @@ impl HealthChecks {
         }
         let report = RoleReport { has_waited, ..RoleReport::new(server, revision, Some(observation)) };
         if (known != Some(observation) || has_waited) && after(&record, &report) != *record {
-            self.proposals.report_role(service, report);
+            self.pending.report_role(service, report);
         }
     }
 

@@ -245,5 +245,6 @@ impl HealthChecks {
     /// over the interval after a takeover.
     pub(super) fn checks_here(&self, id: TargetId) -> bool {
         self.probes.get(id).is_some_and(|probe| self.ring.owns(&probe.client))
+            || self.sole_judge.targets.contains(&id)
     }
 }

@@ -118,6 +118,7 @@ impl HealthChecks {
 
     fn drop_target(&mut self, id: TargetId) {
         self.deferred.remove(id);
+        self.sole_judge.targets.remove(&id);
         self.unpark(id);
         self.close_gap(id);
         self.probes.remove(id);
@@ -219,6 +220,7 @@ impl HealthChecks {
             self.drop_target(id);
             self.end_facts_of(subject);
             self.leftovers.follow_removal(subject);
+            self.sole_judge.follow_removal(subject);
         }
     }
 

@@ -2,9 +2,8 @@
 
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::ids::ServiceKey;
-use crate::instance::{KEY_WARNING, KEY_WARNINGS, Metadata};
+use crate::instance::{KEY_WARNING, KEY_WARNINGS};
 use crate::naming::TargetId;
-use crate::persist::MetadataEdit;
 use crate::plugin::{Outcome, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,12 +73,7 @@ impl HealthChecks {
     pub(super) fn show_warning(&mut self, subject: Subject<'_>, code: Option<&str>) {
         let setting = || subject.service.metadata?.metadata.get(KEY_WARNINGS);
         let code = code.filter(|_| setting() == Some("true"));
-        let is_shown = subject.shows_warning();
-        let edit = match code {
-            Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
-            None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),
-            _ => return,
-        };
-        self.proposals.edit_overlay(subject, edit, None);
+        let shown = code.and_then(|_| subject.stamp(KEY_WARNING));
+        self.pending.set_value(subject, KEY_WARNING, shown.or(code));
     }
 }

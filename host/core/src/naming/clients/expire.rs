@@ -6,8 +6,8 @@ use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::naming::distro::WriteOrigin;
 use crate::naming::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
-use crate::naming::{Effect, MAX_STEP_ITEMS, Naming, Timer};
-use crate::persist::{Command, RowKey};
+use crate::naming::{MAX_STEP_ITEMS, Naming, Timer};
+use crate::persist::RowKey;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 
@@ -241,9 +241,6 @@ impl Naming {
         if now >= *self.sweep_at.get_or_insert(now + sweep) {
             self.sweep_at = Some(now + sweep);
             self.sweep_orphans(now);
-            self.propose_inherited();
-            self.retry_ending_overrides();
-            self.retry_ending_drains();
             self.checks.retry_leftovers();
         }
     }
@@ -296,9 +293,8 @@ impl Naming {
         }
     }
 
-    /// Proposes to delete expired orphans. A failed proposal is retried after another expiry period.
+    /// Reviews the orphans, and has the expired ones removed.
     fn sweep_orphans(&mut self, now: Millis) {
-        let expiry = self.options.metadata_expiry;
         let services = &self.registry.services;
         self.orphans
             .retain(|row, _| !matches!(row, RowKey::Service(service) if services.contains_key(service)));
@@ -321,18 +317,7 @@ impl Naming {
             if !is_starting && let RowKey::Overlay(service, id) = row {
                 self.checks.end_facts(self.registry.view(service), id);
             }
-            if now.since(*since) < expiry {
-                continue;
-            }
-            *since = now;
-            let command = match row.clone() {
-                RowKey::Service(service) => Command::DeleteService { service },
-                RowKey::Overlay(service, metadata_id) => {
-                    Command::SetOverlay { service, metadata_id, overlay: None }
-                }
-                _ => continue,
-            };
-            self.effects.push(Effect::Propose { command, transitions: Vec::new() });
         }
+        self.review_expired_orphans(now);
     }
 }

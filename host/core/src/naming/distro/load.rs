@@ -216,7 +216,8 @@ impl Naming {
         }
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
-        let had_all = distro.load.is_done() && !awaits_providers && !distro.absence.is_reloading();
+        let is_settled = distro.load.is_done() && !awaits_providers;
+        let had_all = is_settled && !distro.absence.is_reloading();
         let gap = distro.gap.filter(|gap| had_all && now <= gap.repaired_at);
         let behind = gap.map(|gap| distro.wall_time(now).since(gap.began));
         let complete = had_all && gap.is_none();
@@ -229,6 +230,7 @@ impl Naming {
             records,
             next: next.clone(),
             complete,
+            is_settled,
             behind,
             imported,
             is_followed,

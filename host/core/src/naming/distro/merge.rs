@@ -55,6 +55,10 @@ impl Naming {
     }
 
     fn merge_removal(&mut self, now: Millis, key: &PublicationKey, version: Version, reason: RemovalReason) {
+        // Another member may have its new registration, and connect later. Anti-entropy repeats the removal.
+        if reason == RemovalReason::Expired && self.awaits_moved_client(now, &key.client) {
+            return;
+        }
         // An expiry is only an inference from silence, which direct contact with the client refutes.
         let is_inferred = matches!(reason, RemovalReason::Expired | RemovalReason::Deregistered);
         let must_object = is_inferred && self.is_alive_locally(now, key);

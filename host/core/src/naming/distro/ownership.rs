@@ -64,7 +64,7 @@ impl Naming {
     /// Returns the previous ring.
     pub(super) fn set_ring(&mut self, ring: Ring) -> Ring {
         let suspected = self.distro.as_ref().map(|distro| distro.view.suspected.clone()).unwrap_or_default();
-        self.checks.set_ring(ring.for_checks(&suspected));
+        self.checks.set_ring(if self.checks.is_alone() { ring.alone() } else { ring.for_checks(&suspected) });
         std::mem::replace(&mut self.ring, ring)
     }
 

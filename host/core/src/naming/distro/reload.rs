@@ -5,6 +5,9 @@
 //! member has sent since. It keeps serving its lists while it loads, and then forgets the rest. That is no
 //! write, so anti-entropy undoes a mistake.
 //!
+//! A member that learns that another one ran while it was suspended does as after a restart instead: it
+//! serves nothing until it has loaded from that member, and holds back the lists that are empty then.
+//!
 //! If no member has complete data, clients get a restart hold to return, and all members are asked again.
 
 use super::Distro;
@@ -14,8 +17,8 @@ use crate::cluster::message::LoadPage;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
 use crate::hash::HashSet;
 use crate::ids::ClientId;
-use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
+use crate::naming::{Effect, Naming};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +44,8 @@ pub(super) struct Absence {
     /// The wall-clock time at which the latest reload began.
     handled_until: Millis,
     reload: Option<Reload>,
+    /// The value of the last [`Effect::Reloading`].
+    is_announced: bool,
 }
 
 #[derive(Debug)]
@@ -51,6 +56,8 @@ struct Reload {
     former_leads: BTreeMap<NodeId, i64>,
     /// The members that have run no longer than this one, so that their tombstones have not aged.
     in_step: BTreeSet<NodeId>,
+    /// The members that ran while this one was suspended.
+    ahead: BTreeSet<NodeId>,
     /// `None` during a scan.
     due: Option<Millis>,
     phase: Phase,
@@ -146,11 +153,23 @@ impl Naming {
         let lead = theirs.offset_from(now);
         let gain = |former: &i64| Millis(u64::try_from(lead.saturating_sub(*former)).unwrap_or_default());
         let missed = distro.absence.leads.get(&member).map(gain).unwrap_or_default();
-        if missed >= distro.longest_safe_absence() {
+        let limit = distro.longest_safe_absence();
+        if missed >= limit {
             distro.absence.record_pause(now);
-            return self.begin_reload(now, missed);
+            self.begin_reload(now, missed);
         }
-        let Distro { absence, view, .. } = &mut **distro;
+        let Some(Distro { absence, view, .. }) = self.distro.as_deref_mut() else { return };
+        // Old messages only make the gain look smaller, so this need not wait for the node to settle.
+        if let Some(reload) = &mut absence.reload
+            && reload.former_leads.get(&member).is_some_and(|former| gain(former) >= limit)
+            && reload.ahead.insert(member)
+        {
+            reload.phase = Phase::Loading(Round {
+                repeat_at: Some(now.max(reload.settled_at) + self.options.restart_hold),
+                ..Round::default()
+            });
+            reload.due = Some(now.max(reload.settled_at));
+        }
         if absence.reload.as_ref().is_some_and(|reload| now < reload.settled_at) {
             return;
         }
@@ -186,9 +205,20 @@ impl Naming {
             confirmed: HashSet::default(),
             former_leads: absence.reload.take().map_or(leads, |unfinished| unfinished.former_leads),
             in_step: BTreeSet::new(),
+            ahead: BTreeSet::new(),
             due: Some(start),
             phase: Phase::Loading(round),
         });
+    }
+
+    /// Tells the node whether its lists are known to be outdated, and a member can replace them.
+    pub(in crate::naming) fn announce_reload(&mut self) {
+        let Some(Distro { absence, view, .. }) = self.distro.as_deref_mut() else { return };
+        let is_outdated =
+            absence.reload.as_ref().is_some_and(|one| one.ahead.iter().any(|id| view.is_serving(*id)));
+        if std::mem::replace(&mut absence.is_announced, is_outdated) != is_outdated {
+            self.effects.push(Effect::Reloading(is_outdated));
+        }
     }
 
     fn reload(&self) -> Option<&Reload> {
@@ -261,7 +291,16 @@ impl Naming {
         }
         round.answered.insert(sender);
         reload.due = Some(now);
-        if page.complete {
+        let has_run_throughout = reload.ahead.contains(&sender) && (page.is_settled || page.complete);
+        if !has_run_throughout && reload.ahead.remove(&sender) {
+            // It has only just started, which its running time does not show.
+            reload.former_leads.remove(&sender);
+        }
+        if has_run_throughout || (page.complete && !reload.ahead.is_empty()) {
+            // The clients of this member have had all that time to move.
+            reload.phase = Phase::Pruning(now);
+            self.hold_end = self.hold_end.max(now + self.options.restart_hold);
+        } else if page.complete {
             reload.phase = Phase::Pruning(grace_end);
         }
     }
@@ -289,6 +328,10 @@ impl Naming {
             distro.retained.remove(key);
             distro.closed.remove(key);
             self.unpublish(now, &key.client, &key.service, false);
+            // A provider that knows only this member may still return, so an empty list is held back.
+            if let Some(entry) = self.registry.services.get_mut(&key.service) {
+                entry.ever_published &= !entry.publications.is_empty();
+            }
             if !self.is_local(&key.client) {
                 self.drop_empty_client(&key.client);
             }

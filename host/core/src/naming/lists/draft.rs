@@ -5,7 +5,7 @@
 
 use crate::instance::{Instance, Overlay};
 use crate::instance_list::InstanceList;
-use crate::listed::{Corrections, FactMasks, Listed, PrimaryRules};
+use crate::listed::{Corrections, FactMasks, Listed, OwnVerdicts, PrimaryRules};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,6 +15,14 @@ pub(in crate::naming) type Overlays = BTreeMap<String, Overlay>;
 /// Lists `instance` with its overlay.
 fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Listed {
     Listed::new(instance, overlays.and_then(|all| all.get(&instance.metadata_id())), Corrections::NONE)
+}
+
+/// What this member knows of a service beyond the committed results of its checks.
+#[derive(Clone, Copy)]
+pub(in crate::naming) struct ListCorrections<'a> {
+    pub masks: Option<&'a FactMasks>,
+    pub own_verdicts: Option<&'a OwnVerdicts>,
+    pub primary: Option<&'a PrimaryRules<'a>>,
 }
 
 /// The last published list with the changes since then.
@@ -50,22 +58,24 @@ impl ListDraft {
     pub(in crate::naming) fn corrected(
         &self,
         overlays: Option<&Overlays>,
-        masks: Option<&FactMasks>,
-        primary: Option<&PrimaryRules<'_>>,
+        ListCorrections { masks, own_verdicts, primary }: ListCorrections<'_>,
     ) -> InstanceList {
+        let own =
+            own_verdicts.map(|all| all.in_effect(&self.instances, self.dependents > 0)).unwrap_or_default();
         let mut list = self.instances.clone();
         let correct = |listed: &Listed| {
             let id = listed.metadata_id();
             let corrections = Corrections { mask: masks.and_then(|all| all.get(&id)).copied(), primary };
-            if let Some(corrected) = listed.corrected(overlays.and_then(|all| all.get(&id)), corrections) {
+            let overlay = overlays.and_then(|all| all.get(&id));
+            if let Some(corrected) = listed.corrected(overlay, own.get(&*id).copied(), corrections) {
                 list.put(listed.sort_key(), Some(corrected));
             }
         };
         if primary.is_some() {
             self.instances.iter().for_each(correct);
         } else {
-            let masked = masks.into_iter().flat_map(FactMasks::keys);
-            masked.filter_map(|id| self.instances.get_by_id(id)).for_each(correct);
+            let masked = masks.into_iter().flat_map(FactMasks::keys).map(String::as_str);
+            masked.chain(own.keys().copied()).filter_map(|id| self.instances.get_by_id(id)).for_each(correct);
         }
         list
     }

@@ -10,7 +10,7 @@ mod subscribers;
 
 use super::effect::{Subscription, TargetId};
 use super::last_contact::{ContactSource, LastContact};
-use super::lists::draft::{ListDraft, Overlays};
+use super::lists::draft::{ListCorrections, ListDraft, Overlays};
 use super::lists::snapshot::{CheckNotes, ServiceSnapshot, SiteInstances};
 use super::retention::last_known::LastKnownInstances;
 use crate::check_state::CheckRecord;
@@ -18,7 +18,6 @@ use crate::hash::HashMap;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
-use crate::listed::{FactMasks, PrimaryRules};
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use client_map::{ClientMap, shrink};
@@ -560,8 +559,7 @@ impl Registry {
     pub(super) fn list(
         &mut self,
         key: &ServiceKey,
-        masks: Option<&FactMasks>,
-        primary: Option<&PrimaryRules<'_>>,
+        corrections: ListCorrections<'_>,
     ) -> Option<InstanceList> {
         if let Some(subscribers) = self.subscribers.get_mut(key) {
             subscribers.last_known_snapshot = None;
@@ -572,13 +570,13 @@ impl Registry {
         let last_known = self.last_known.instances(key);
         let overlays = self.overlays.get(key);
         let Some(service) = self.services.get_mut(key) else {
-            return Some(ListDraft::build(last_known, overlays).corrected(overlays, masks, primary));
+            return Some(ListDraft::build(last_known, overlays).corrected(overlays, corrections));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
             let published = service.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
-        Some(service.draft.insert(draft).corrected(overlays, masks, primary))
+        Some(service.draft.insert(draft).corrected(overlays, corrections))
     }
 
     /// Returns the latest snapshot of a service. Without an entry, it is kept only for subscribers.

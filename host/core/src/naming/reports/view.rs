@@ -70,6 +70,7 @@ impl Naming {
             connections: totals.connections,
             ephemeral_addresses: totals.ephemeral_addresses,
             persistent_addresses: totals.persistent_addresses,
+            writes: self.write_executors.each_ref().map(|executor| executor.counts),
             pending_pushes: self.pushes.pending(),
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),

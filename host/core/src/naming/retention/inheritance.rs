@@ -7,15 +7,29 @@
 
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
+use crate::naming::Naming;
+use crate::naming::clean_up::OverlayKey;
 use crate::naming::overrides::operator_part;
-use crate::naming::{Effect, Naming};
-use crate::persist::Command;
 use std::sync::Arc;
 
 /// Prefix of the metadata keys that a node sets.
 const OWN_PREFIX: &str = "muster.";
 /// Metadata keys that Dubbo sets anew at every start.
 const PROCESS_KEYS: [&str; 2] = ["timestamp", "pid"];
+
+/// Overrides that this member applies, although they are not committed yet.
+#[derive(Debug)]
+pub(in crate::naming) struct Inherited {
+    values: Overlay,
+    /// The row as it is stored.
+    pub committed: Option<Overlay>,
+}
+
+/// Returns the results of checks in `stored`, with the `inherited` overrides.
+fn merged(stored: &Overlay, inherited: &Overlay) -> Overlay {
+    let metadata = stored.metadata.iter().chain(inherited.metadata.iter()).collect();
+    Overlay { metadata, facts: stored.facts.clone(), ..*inherited }
+}
 
 /// Returns the pairs that a deployment or an operator has set.
 /// An empty value may stand for a null that Nacos omits.
@@ -50,7 +64,7 @@ impl Naming {
     /// set some here. Call this before the instances are published.
     ///
     /// Every member applies them at once, so that a drained instance is never listed without them.
-    /// The member that received the registration, for which `is_direct` holds, commits them.
+    /// Each also proposes them. `is_direct` holds for the one that received the registration.
     pub(in crate::naming) fn inherit_overrides(
         &mut self,
         service: &ServiceKey,
@@ -62,8 +76,8 @@ impl Naming {
                 continue;
             };
             let id = instance.metadata_id();
-            let stored = self.registry.overlays.get(service).and_then(|all| all.get(&id));
-            let stored = stored.cloned().unwrap_or_default();
+            let committed = self.registry.overlays.get(service).and_then(|all| all.get(&id)).cloned();
+            let stored = committed.clone().unwrap_or_default();
             if is_direct && instance.weight != 1.0 && instance.weight != import.weight {
                 tracing::info!(
                     %service, instance = id, import_weight = import.weight,
@@ -85,34 +99,35 @@ impl Naming {
                 }
                 Ok(_) | Err(_) => continue,
             };
-            let metadata = stored.metadata.iter().chain(inherited.metadata.iter()).collect();
-            let overlay = Overlay { metadata, facts: stored.facts, ..inherited };
             if is_direct {
                 tracing::info!(%service, instance = id, "keeping the values of a seed as overrides");
-                self.effects.push(proposal(service, &id, &overlay));
             }
+            let overlay = merged(&stored, &inherited);
             self.registry.overlays.entry(service.clone()).or_default().insert(id.clone(), overlay);
             self.registry.invalidate_draft(service);
-            self.inherited.insert((service.clone(), id));
+            self.clean_up.add(service, &id);
+            self.inherited.insert((service.clone(), id), Inherited { values: inherited, committed });
         }
     }
 
-    /// Proposes the inherited overrides that are still not committed: a proposal may fail, or its member.
-    pub(in crate::naming) fn propose_inherited(&mut self) {
-        for (service, id) in &self.inherited {
-            let overlay = self.registry.overlays.get(service).and_then(|all| all.get(id));
-            self.effects.extend(overlay.map(|overlay| proposal(service, id, overlay)));
+    /// Returns a `committed` overlay with the inherited overrides, unless it has some of its own.
+    pub(in crate::naming) fn with_inherited(
+        &self,
+        key: &OverlayKey,
+        committed: Option<Overlay>,
+    ) -> Option<Overlay> {
+        let committed = committed?;
+        let inherited = self.inherited.get(key).filter(|_| operator_part(&committed).is_none());
+        Some(inherited.map(|inherited| merged(&committed, &inherited.values)).unwrap_or(committed))
+    }
+
+    /// Ends the wait for a commit, unless the `committed` overlay has only the results of checks.
+    pub(in crate::naming) fn follow_inherited(&mut self, key: &OverlayKey, committed: Option<Overlay>) {
+        match self.inherited.get_mut(key) {
+            Some(inherited) if committed.as_ref().is_some_and(|one| operator_part(one).is_none()) => {
+                inherited.committed = committed;
+            }
+            _ => drop(self.inherited.remove(key)),
         }
     }
-}
-
-fn proposal(service: &ServiceKey, id: &str, overlay: &Overlay) -> Effect {
-    let command = Command::PatchOverlay {
-        service: service.clone(),
-        metadata_id: id.to_owned(),
-        enabled: overlay.enabled,
-        weight: overlay.weight,
-        metadata: Some(overlay.metadata.clone()),
-    };
-    Effect::Propose { command, transitions: Vec::new() }
 }

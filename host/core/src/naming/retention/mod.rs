@@ -31,6 +31,9 @@ use crate::time::Millis;
 /// The Python SDK registers again only every 30 s.
 pub const RECONNECT_GRACE: Millis = Millis::from_secs(45);
 
+/// The time after an isolation in which the new registrations of the clients that have moved arrive.
+const REJOIN_TIME: Millis = Millis::from_secs(15);
+
 /// The inputs of the rules of retention, apart from the instances.
 #[derive(Debug, Default)]
 pub(super) struct Retention {
@@ -38,6 +41,8 @@ pub(super) struct Retention {
     pub(super) source: source::SourceState,
     /// No reconnect grace ends before this time; see [`returns`].
     returning_until: Millis,
+    /// When this member was last without connections to a majority.
+    pub(super) disconnected_at: Option<Millis>,
 }
 
 impl Naming {
@@ -83,10 +88,28 @@ impl Naming {
     }
 
     /// Removes a retained connection that ended at `ended_at`, unless other clients are still returning.
+    ///
+    /// Its client may have moved to a member that this one cannot hear. The grace then starts again, so that
+    /// the new registration has time to arrive after the repair.
     pub(super) fn reconnect_grace_due(&mut self, now: Millis, id: &ClientId, ended_at: Millis) {
-        let end = self.grace_end(ended_at + self.options.reconnect_grace);
-        let is_awaited = now < self.retention.returning_until.min(end);
-        if is_awaited { self.schedule_idle_check(end, id) } else { self.disconnect(now, id) }
+        let grace = self.options.reconnect_grace;
+        if self.no_quorum_since.is_some() && self.keeps_clients_of_others(now) {
+            if let Some(client) = self.registry.clients.get_mut(id) {
+                client.last_contact = LastContact::new(now, ContactSource::Relayed);
+            }
+            return self.schedule_idle_check(now + Millis(grace.0 / 3).max(Millis::from_secs(1)), id);
+        }
+        let end = self.grace_end(ended_at + grace);
+        if now < end { self.schedule_idle_check(end, id) } else { self.disconnect(now, id) }
+    }
+
+    /// Returns whether this member retains a connection whose client may have moved to the majority, and may
+    /// still lack its new registration.
+    pub(super) fn awaits_moved_client(&self, now: Millis, id: &ClientId) -> bool {
+        let has_just_rejoined = self.retention.disconnected_at.is_some_and(|at| now < at + REJOIN_TIME);
+        (self.fitness.is_disconnected || has_just_rejoined)
+            && matches!(id, ClientId::Connection(_))
+            && self.is_retained(id)
     }
 
     pub(super) fn remove_retained(&mut self, now: Millis, key: &PublicationKey, reason: &str) {

@@ -98,7 +98,11 @@ impl Naming {
     /// Returns until when a publication is retained, or `None` unless its connection is known to be lost.
     pub(in crate::naming) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         if matches!(key.client, ClientId::Connection(_)) && self.is_retained(&key.client) {
-            return Some(self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace));
+            let end = self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace);
+            let is_kept = |_: &Millis| self.keeps_clients_of_others(now);
+            let isolation_end =
+                self.no_quorum_since.filter(is_kept).map(|at| at + self.options.isolation_grace);
+            return Some(end.max(isolation_end.unwrap_or_default()));
         }
         let announced = || Some(self.grace_end(self.distro.as_ref()?.retained_until(key)?));
         self.orphan_deadline(now, key).or_else(announced)

@@ -60,7 +60,7 @@ fn check_result_is_removed_with_the_checker_or_instance() {
     let client = ClientId::address(IP, 80, true);
     node.step(|naming, now| naming.deregister(now, &client, &web()));
     assert_eq!(node.naming.counters().targets, 0);
-    node.run_to(200_000);
+    node.run_to(210_000);
     let left = node.rows.0.keys().filter(|key| matches!(key, RowKey::Overlay(..))).count();
     assert_eq!(left, 0);
 }

@@ -40,6 +40,7 @@ struct TestNode {
     rows: MemoryRows,
     /// Loses the writes that the naming state proposes, as without a quorum.
     drops_proposals: bool,
+    role: GroupRole,
     now: Millis,
     pushes: Vec<(Millis, Vec<u16>, usize)>,
     probes: Vec<(Millis, ProbeJob)>,
@@ -55,6 +56,7 @@ impl TestNode {
             naming: Naming::new(options),
             rows: MemoryRows::default(),
             drops_proposals: false,
+            role: GroupRole { is_leader: true, is_upgraded: true },
             now: Millis(0),
             pushes: vec![],
             probes: vec![],
@@ -69,11 +71,27 @@ impl TestNode {
         let result = step(&mut self.naming, self.now);
         loop {
             let effects = self.naming.take_effects(self.now);
-            if effects.is_empty() {
+            if effects.is_empty() && !self.write() {
                 return result;
             }
             effects.into_iter().for_each(|effect| self.execute(effect));
         }
+    }
+
+    /// Takes a batch of each kind, and returns whether anything was committed.
+    fn write(&mut self) -> bool {
+        let mut has_written = false;
+        for kind in WriteKind::ALL {
+            let writes = self.naming.take_writes(self.now, kind, self.role);
+            if !self.drops_proposals {
+                has_written |= !writes.is_empty();
+                writes.iter().for_each(|write| self.commit(&write.command));
+            }
+            if !writes.is_empty() {
+                self.naming.finish_writes(self.now, kind, true);
+            }
+        }
+        has_written
     }
 
     fn execute(&mut self, effect: Effect) {
@@ -93,9 +111,9 @@ impl TestNode {
                 self.opinion_requests.push((job.id, members));
                 self.opinion_state = job.state;
             }
-            Effect::Propose { .. } if self.drops_proposals => {}
-            Effect::Propose { command, .. } => self.commit(&command),
-            Effect::Switches(_)
+            Effect::WritesDue(_)
+            | Effect::Reloading(_)
+            | Effect::Switches(_)
             | Effect::Plugin(..)
             | Effect::Lost(..)
             | Effect::CheckRules(_)
@@ -577,6 +595,22 @@ fn overrides_end_when_the_last_client_of_their_instance_deregisters() {
         node.register(at(80));
         assert_eq!(node.published[&web()].instances[0].enabled, is_enabled, "ending {index}");
     }
+}
+
+#[test]
+fn overrides_end_during_an_upgrade_but_rows_expire_only_after_it_and_at_the_leader() {
+    let mut node = node();
+    node.role.is_upgraded = false;
+    node.register(at(80));
+    let overlay = Some(Overlay { weight: Some(5.0), ..Overlay::default() });
+    node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
+    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
+    for (is_leader, is_upgraded) in [(true, false), (false, true), (true, true)] {
+        assert_eq!(Vec::from_iter(node.rows.0.values()), [&Row::Overlay(Overlay::default())]);
+        node.role = GroupRole { is_leader, is_upgraded };
+        node.run_to(node.now.0 + 130_000);
+    }
+    assert_eq!(node.rows.0.len(), 0);
 }
 
 #[test]

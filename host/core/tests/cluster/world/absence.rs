@@ -10,6 +10,8 @@ use muster_core::{ClientId, Instance, ServiceKey};
 const MINUTE: u64 = 60_000;
 /// The time for which a node serves its old lists after its return: a restart hold, and the last load.
 const RELOADED_WITHIN: u64 = MINUTE + 10_000;
+/// The time for a member to hear from one that has run meanwhile, also if a message is lost.
+const NOTICED_WITHIN: u64 = 11_000;
 /// The host of the instances that end during the absence.
 const DOOMED_IP: &str = "10.0.7.1";
 /// Number of messages that wait in the socket buffers of frozen nodes.
@@ -42,6 +44,10 @@ pub(super) struct AbsenceState {
 impl AbsenceState {
     pub(super) fn has_frozen_nodes(&self) -> bool {
         !self.frozen.is_empty()
+    }
+
+    pub(super) fn is_frozen(&self, node: usize) -> bool {
+        node < self.frozen.len()
     }
 
     /// Returns whether a node may still be reloading.
@@ -92,6 +98,10 @@ impl World {
         self.heal();
         self.absence.returned_at = Some(self.now);
         let delay = self.up_to(20_000);
+        if matches!(kind, Absence::Frozen | Absence::Suspended) && away < nodes {
+            self.run_for(NOTICED_WITHIN);
+            self.assert_no_old_list_is_served();
+        }
         self.run_for(delay);
         if kind == Absence::Suspended {
             self.advance_dates(length);
@@ -106,6 +116,17 @@ impl World {
         }
         self.run_for(1_000);
         self.assert_no_write_lost();
+    }
+
+    /// Asserts that the members which were suspended list nothing that has ended, unless they refuse clients.
+    fn assert_no_old_list_is_served(&self) {
+        let returned = self.nodes[..self.absence.away].iter().flatten();
+        for (index, node) in returned.enumerate().filter(|(_, node)| !node.is_reloading) {
+            let is_outdated = node.published.values().any(|list| has_doomed(list));
+            assert_invariant(Invariant::AbsenceRevivesNothing, !is_outdated, || {
+                format!("node {index} serves its old lists at {}", self.now)
+            });
+        }
     }
 
     fn run_for(&mut self, time: u64) {

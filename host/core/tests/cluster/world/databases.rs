@@ -276,7 +276,8 @@ impl World {
         let has_caught_up = previous
             .is_some_and(|previous| previous.has_caught_up || (has_quorum && self.has_applied_all(node)));
         let defect = (!has_caught_up).then_some(Defect::Starting);
-        let fitness = Fitness { defect, is_withdrawn: false, has_quorum, has_caught_up };
+        let is_disconnected = has_caught_up && !has_quorum;
+        let fitness = Fitness { defect, is_withdrawn: false, has_quorum, has_caught_up, is_disconnected };
         if previous != Some(fitness) {
             self.databases.fitness.insert(node, (self.incarnation(node), fitness));
             self.step(node, |naming, now| naming.set_fitness(now, fitness));

@@ -65,12 +65,20 @@ impl World {
                 DistroMessage::Sync { records, .. } => records.iter().any(|one| one.key.service == shop()),
                 other => matches!(other, DistroMessage::Findings { .. }),
             },
-            Effect::Propose { command: Command::BatchMetadata { service, .. }, .. } => *service == shop(),
             _ => false,
         };
         assert_invariant(Invariant::SteadyInstanceCausesNoWrites, !is_write || self.now < STEADY_AT, || {
             format!("node {node} at {}: {effect:?}", self.now)
         });
+    }
+
+    pub(super) fn inspect_write(&self, node: usize, command: &Command) {
+        let is_verdict = matches!(command, Command::BatchMetadata { service, .. } if *service == shop());
+        assert_invariant(
+            Invariant::SteadyInstanceCausesNoWrites,
+            !is_verdict || self.now < STEADY_AT,
+            || format!("node {node} at {}: {command:?}", self.now),
+        );
     }
 
     fn assert_calls_and_states(&self, node: usize, list: &ServiceSnapshot) {

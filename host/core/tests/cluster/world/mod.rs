@@ -15,6 +15,7 @@ mod sites;
 mod subscribers;
 mod targets;
 mod writers;
+mod writes;
 
 pub(crate) use absence::Absence;
 pub(crate) use databases::Server;
@@ -66,6 +67,8 @@ pub(crate) struct FaultPlan {
     pub(crate) sdks: bool,
     /// Maximum clock skew, in milliseconds.
     pub(crate) skew: u64,
+    /// Maximum time for which a background write waits for its commit, in milliseconds.
+    pub(crate) commit_time: u64,
     /// Every probe of the first node fails.
     pub(crate) lacks_routes: bool,
     /// A service under a check binding is deployed again and again.
@@ -181,6 +184,7 @@ enum Event {
     Restart(usize),
     Load(usize),
     Store(u16),
+    Write(writes::WriteEvent),
     Replicate {
         node: usize,
         from: usize,
@@ -211,6 +215,8 @@ struct SimNode {
     paused: u64,
     /// The lead of its date over its clock.
     date_lead: u64,
+    /// Whether it refuses clients until it has reloaded.
+    is_reloading: bool,
     /// Start time, which identifies the incarnation.
     started: u64,
     ready: bool,
@@ -460,6 +466,7 @@ impl World {
             Event::Restart(node) => self.start(node),
             Event::Load(node) => drop(self.step(node, |naming, now| naming.load(now))),
             Event::Store(port) => self.store(port),
+            Event::Write(event) => self.handle_write_event(event),
             Event::Replicate { node, from } => self.replicate(node, from),
             Event::Probed { node, incarnation, id, outcome } if self.incarnation(node) == incarnation => {
                 self.probed(node, id, outcome);

@@ -33,6 +33,7 @@ impl World {
             skew,
             paused: 0,
             date_lead: 0,
+            is_reloading: false,
             started: self.now,
             ready: false,
             calls: BTreeSet::new(),
@@ -157,10 +158,11 @@ impl World {
                     self.report(node, to);
                 }
             }
+            Effect::Reloading(is_reloading) => sim_node.is_reloading = is_reloading,
             Effect::Push { .. }
             | Effect::Probe(_)
             | Effect::RequestOpinions { .. }
-            | Effect::Propose { .. }
+            | Effect::WritesDue(_)
             | Effect::Switches(_)
             | Effect::Plugin(..)
             | Effect::Lost(..)

@@ -223,22 +223,12 @@ impl World {
         self.nodes[node].as_ref().map_or(0, |node| node.started)
     }
 
-    /// Executes a proposal of the naming state.
-    pub(super) fn proposed(&mut self, node: usize, command: &Command) {
-        if !self.has_bug(InjectedBug::DropsHealthTransitions) {
-            self.propose(node, command);
-        }
-    }
-
     pub(super) fn execute_check_effect(&mut self, node: usize, effect: &Effect) {
         match effect {
             Effect::Probe(job) if self.has_databases() => self.probe_database(node, job),
-            Effect::Propose { command, .. } if self.has_databases() => {
-                self.propose_for_database(node, command)
-            }
             Effect::Probe(job) => self.probe(node, job),
             Effect::RequestOpinions { job, members } => self.request_opinions(node, job, members),
-            Effect::Propose { command, .. } => self.proposed(node, command),
+            Effect::WritesDue(kind) => self.wake_executor(node, *kind, 0),
             _ => {}
         }
     }

@@ -115,6 +115,12 @@ metrics! { CURRENT:
         "Health checks skipped because the previous one was still running";
     LATENESS = Histogram "muster_check_lateness_seconds" []
         "Delay between a health check's due time and its start";
+    VERDICT_BACKLOG = Gauge "muster_verdict_backlog_seconds" []
+        "Age of the oldest result of a health check that waits for its durable write";
+    BACKGROUND_WRITES = Counter "muster_background_writes_total" ["kind"]
+        "Durable commands that this node has proposed by itself: a `verdict` or a `clean-up`";
+    BACKGROUND_ROWS = Counter "muster_background_rows_total" ["kind"]
+        "Instances and services in those commands";
     DAMPED = Gauge "muster_health_damped" []
         "Instances held unhealthy by flap damping";
     DAMPED_TOTAL = Counter "muster_health_damped_total" []
@@ -170,6 +176,8 @@ metrics! { CURRENT:
         "Free space on the file system of the data directory";
     DISK_SIZE = Gauge "muster_disk_size_bytes" []
         "Size of the file system of the data directory";
+    DISK_SYNC = Gauge "muster_disk_sync_seconds" []
+        "Duration of the latest sync of the Raft log, or of the one in progress if that is longer";
 
     // Members.
     MEMBERS = Gauge "muster_members" []

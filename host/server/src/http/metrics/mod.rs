@@ -24,7 +24,8 @@ use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks};
 use muster_config::ConfigService;
-use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
+use muster_core::Millis;
+use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters, WriteKind};
 use muster_core::rollout::RolloutStage;
 use muster_dns::DnsResponder;
 use muster_events::HookStats;
@@ -114,6 +115,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
     if let Some((counters, distro, facts, silence)) = &naming_counters {
         write_registry(&mut scrape, counters);
+        write_background_writes(&mut scrape, clock.now(), counters);
         scrape.add_single(&all::SOURCE_SILENCE, silence.map_or(0, |silence| silence.elapsed_millis / 1_000));
         write_facts(&mut scrape, facts);
         if let Some(distro) = distro {
@@ -231,6 +233,16 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     }
 }
 
+fn write_background_writes(scrape: &mut Scrape, now: Millis, counters: &NamingCounters) {
+    let backlog = counters.verdicts_waiting_since.map_or(0, |since| now.since(since).0);
+    scrape.add_single(&all::VERDICT_BACKLOG, Duration::from_millis(backlog).as_secs_f64());
+    let kinds = || WriteKind::ALL.map(WriteKind::as_str).into_iter().zip(counters.writes);
+    let mut commands = scrape.metric(&all::BACKGROUND_WRITES);
+    kinds().for_each(|(kind, counts)| commands.add(&[kind], counts.commands));
+    let mut rows = scrape.metric(&all::BACKGROUND_ROWS);
+    kinds().for_each(|(kind, counts)| rows.add(&[kind], counts.rows));
+}
+
 fn write_facts(scrape: &mut Scrape, facts: &FactSamples) {
     fn labels(series: &FactSeries) -> [&str; 6] {
         let FactSeries { service, cluster, address, fact } = series;
@@ -289,11 +301,12 @@ fn write_raft(scrape: &mut Scrape, durable: &DurableStatus) {
     scrape.add_if_known(&all::RAFT_COMMITTED, progress.committed);
     scrape.add_if_known(&all::RAFT_APPLIED, raft.last_applied);
     scrape.add_if_known(&all::RAFT_SNAPSHOT, raft.snapshot_index);
-    let DiskUsage { file_bytes: file, log_bytes: log, free_bytes: free, total_bytes: total } = disk;
+    let DiskUsage { file_bytes: file, log_bytes: log, free_bytes: free, total_bytes: total, sync_ms } = disk;
     scrape.add_if_known(&all::RAFT_LOG, *log);
     scrape.add_if_known(&all::DATA_FILE, *file);
     scrape.add_if_known(&all::DISK_FREE, *free);
     scrape.add_if_known(&all::DISK_SIZE, *total);
+    scrape.add_if_known(&all::DISK_SYNC, sync_ms.map(|time| Duration::from_millis(time).as_secs_f64()));
 }
 
 fn write_sites(scrape: &mut Scrape, sites: &[SiteStatus]) {

@@ -12,12 +12,17 @@ use muster_cluster::ConnectFailure;
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::lag::Lag;
+use muster_core::naming::VERDICT_BACKLOG;
 
 /// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
 /// snapshot transfer.
 const MAX_LAG_ENTRIES: u64 = 1_000;
 /// Minimum free space for the data directory. A new snapshot is written before the old one is deleted.
 const MIN_FREE_BYTES: u64 = 1 << 30;
+/// The time of a sync from which a disk is named as the cause of a backlog, in milliseconds.
+const SLOW_SYNC_MS: u64 = 200;
+/// The time of a sync from which a disk is named as the cause of a missing leader, in milliseconds.
+const STALLED_SYNC_MS: u64 = 3_000;
 /// Consecutive failures from which a lookup is reported.
 const MIN_LOOKUP_FAILURES: u32 = 3;
 /// Remaining validity below which a certificate is reported. Automatic renewal usually leaves 30 days.
@@ -44,6 +49,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         reload(name, status),
         pending_restart(name, status),
         late_checks(name, status),
+        verdict_backlog(survey, name, status),
     ];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
     let providers = status.access.iter().flat_map(|access| &access.providers).map(|one| provider(name, one));
@@ -118,10 +124,7 @@ fn down_advice(survey: &ClusterSurvey, member: &SurveyedMember) -> String {
         _ => "MEMBER".to_owned(),
     };
     let unlist = if member.listed.is_omitted { "" } else { "remove it from the member list and " };
-    format!(
-        "{START}; if it is permanently lost, {unlist}run `muster raft remove {id}`. If it runs but is cut \
-         off, stop it within three minutes, so that its SDK clients move"
-    )
+    format!("{START}; if it is permanently lost, {unlist}run `muster raft remove {id}`")
 }
 
 fn staleness(name: &str, status: &StatusReport) -> Option<Problem> {
@@ -161,10 +164,11 @@ fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<P
 pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &MemberCondition) -> ProblemText {
     let reason = writes.failure().unwrap_or_default();
     let advice = if writes.cause == Some(ErrorReason::DiskFull) {
-        "free space on the disk, or delete configurations, which works on a full disk; writes resume \
-         automatically"
+        "free or add space on the disk; writes resume automatically"
     } else if writes.cause != Some(ErrorReason::NoLeader) {
         "check the logs of these members"
+    } else if slowest_disk(survey).is_some_and(|(time, _)| time >= STALLED_SYNC_MS) {
+        "check the members' disks, since a sync takes seconds; writes resume once they respond"
     } else if survey.quorum().available {
         "other members accept writes; check the network between this one and the leader"
     } else if survey.members.iter().any(|member| member.advice.is_some()) {
@@ -172,8 +176,7 @@ pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, writes: &Memb
          \"Recover from the loss of a quorum\" in \"Back up and upgrade\" in the manual"
     } else {
         "start the members that are down, or repair the network to them; only if the quorum is permanently \
-         lost, run `muster raft recover` on one remaining member. If the unreachable members run and have a \
-         leader, stop the member that fails writes within three minutes, so that its SDK clients move"
+         lost, run `muster raft recover` on one remaining member"
     };
     ProblemText::new(format!("durable writes fail through {members}: {reason}"), advice)
 }
@@ -257,6 +260,32 @@ fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
     let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in \
                   \"Health checks\" in the manual";
     Some(Problem::of_member(Code::ChecksLate, name, what, advice))
+}
+
+/// Returns the longest time of a sync in milliseconds, with its member.
+fn slowest_disk(survey: &ClusterSurvey) -> Option<(u64, &str)> {
+    let times =
+        survey.members.iter().map(|one| Some((one.status.as_ref()?.disk.sync_ms?, &*one.listed.address)));
+    times.flatten().max()
+}
+
+fn verdict_backlog(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<Problem> {
+    let seconds =
+        status.registry.as_ref()?.verdict_backlog_ms.filter(|age| *age > VERDICT_BACKLOG.0)? / 1_000;
+    let slow_disk = slowest_disk(survey).filter(|(time, _)| *time >= SLOW_SYNC_MS);
+    let (cause, advice) = match (status.writes_possible.failure(), slow_disk) {
+        (Some(reason), None) => (format!("durable writes fail: {reason}"), "repair the durable writes"),
+        (_, Some((time, member))) => {
+            (format!("a disk sync takes {time} ms on {member}"), "give the data directories faster disks")
+        }
+        (None, None) => (
+            "the disks are fast, so the members lack CPU or their network is slow".to_owned(),
+            "check the members' CPU limits, their logs and the network between them",
+        ),
+    };
+    let what = format!("results of health checks on {name} have waited {seconds} s for their write; {cause}");
+    let advice = format!("failing instances keep their calls meanwhile: {advice}");
+    Some(Problem::of_member(Code::VerdictBacklog, name, what, advice).with_detail(Some(&cause)))
 }
 
 fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {

@@ -1,0 +1,201 @@
+//! The results of checks that wait for their durable write, by row.
+//!
+//! A later result replaces an earlier one of the same row, and keeps its place in the queue. A row stays
+//! until its write has succeeded, so its age shows a backlog even while every write fails.
+
+use super::Subject;
+use crate::check_state::CheckUpdate;
+use crate::ids::{ServiceKey, ServiceMap};
+use crate::instance::{KEY_FAILED_BINDING, Metadata};
+use crate::naming::TargetId;
+use crate::primary::RoleReport;
+use crate::time::Millis;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
+
+/// A health transition.
+#[derive(Debug)]
+pub(super) struct PendingHealth {
+    pub healthy: bool,
+    pub is_ephemeral: bool,
+    pub reason: String,
+    /// The revision of the check, if this failure may hide the instance.
+    pub stamp: Option<String>,
+    /// The target whose probes have found it, if this member has made them.
+    pub target: Option<TargetId>,
+}
+
+/// The results of one instance.
+#[derive(Debug, Default)]
+pub(super) struct PendingRow {
+    pub health: Option<PendingHealth>,
+    /// Values of its overlay, by key. `None` removes one.
+    pub values: BTreeMap<&'static str, Option<String>>,
+    pub facts: Option<Metadata>,
+    /// Findings about a persistent instance; the latest of each kind.
+    pub updates: Vec<CheckUpdate>,
+    pub role: Option<RoleReport>,
+    /// Whether it has got a result since it was last put into a batch.
+    is_changed: bool,
+}
+
+#[derive(Debug)]
+struct QueuedRow {
+    service: ServiceKey,
+    /// `ip:port:cluster`
+    id: String,
+    since: Millis,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PendingVerdicts {
+    rows: ServiceMap<BTreeMap<String, PendingRow>>,
+    /// The keys of `rows` by ticket, oldest first.
+    queue: BTreeMap<u64, QueuedRow>,
+    next_ticket: u64,
+    /// The first ticket of the current step, whose rows have no time yet.
+    first_undated: u64,
+    in_flight: Vec<u64>,
+    /// The services that need a record of their primary.
+    pub new_primaries: BTreeSet<ServiceKey>,
+}
+
+impl PendingVerdicts {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty() && self.new_primaries.is_empty()
+    }
+
+    /// Returns since when the oldest row has waited.
+    pub(super) fn waiting_since(&self) -> Option<Millis> {
+        self.queue.range(..self.first_undated).next().map(|(_, row)| row.since)
+    }
+
+    /// Gives the rows of the current step their time.
+    pub(super) fn date_new_rows(&mut self, now: Millis) {
+        if self.first_undated < self.next_ticket {
+            self.queue.range_mut(self.first_undated..).for_each(|(_, row)| row.since = now);
+            self.first_undated = self.next_ticket;
+        }
+    }
+
+    fn enqueue(&mut self, row: QueuedRow) {
+        self.queue.insert(self.next_ticket, row);
+        self.next_ticket += 1;
+    }
+
+    fn row(&mut self, service: &ServiceKey, id: String) -> &mut PendingRow {
+        if !self.rows.get(service).is_some_and(|rows| rows.contains_key(&id)) {
+            self.enqueue(QueuedRow { service: service.clone(), id: id.clone(), since: Millis(0) });
+        }
+        let row = self.rows.entry(service.clone()).or_default().entry(id).or_default();
+        row.is_changed = true;
+        row
+    }
+
+    /// Returns the results of an instance. Most probes find none, so this avoids building its id.
+    pub(super) fn find(&mut self, subject: Subject<'_>) -> Option<&mut PendingRow> {
+        self.rows.get_mut(subject.service.key)?.get_mut(&subject.instance.metadata_id())
+    }
+
+    pub(super) fn health_of(&self, subject: Subject<'_>) -> Option<bool> {
+        let row = self.rows.get(subject.service.key)?.get(&subject.instance.metadata_id())?;
+        row.health.as_ref().map(|health| health.healthy)
+    }
+
+    /// Adds a transition. A failure is stored with the `stamp` of its check.
+    pub(super) fn set_health(
+        &mut self,
+        subject: Subject<'_>,
+        target: Option<TargetId>,
+        (healthy, reason): (bool, &str),
+        stamp: Option<&str>,
+    ) {
+        let stamp = stamp.filter(|_| !healthy).map(str::to_owned);
+        let is_ephemeral = subject.instance.ephemeral;
+        let row = self.row(subject.service.key, subject.instance.metadata_id());
+        row.values.remove(KEY_FAILED_BINDING);
+        row.health = Some(PendingHealth { healthy, is_ephemeral, reason: reason.to_owned(), stamp, target });
+    }
+
+    /// Stores or removes the overlay's value under `key`. If that is the committed one, nothing is written.
+    pub(super) fn set_value(&mut self, subject: Subject<'_>, key: &'static str, value: Option<&str>) {
+        if subject.stamp(key) != value {
+            let row = self.row(subject.service.key, subject.instance.metadata_id());
+            row.values.insert(key, value.map(str::to_owned));
+        } else if let Some(row) = self.find(subject) {
+            row.values.remove(key);
+        }
+    }
+
+    pub(super) fn set_facts(&mut self, service: &ServiceKey, id: String, facts: Metadata) {
+        self.row(service, id).facts = Some(facts);
+    }
+
+    pub(super) fn cancel_removal_of_facts(&mut self, service: &ServiceKey, id: &str) {
+        if let Some(row) = self.rows.get_mut(service).and_then(|rows| rows.get_mut(id)) {
+            row.facts.take_if(|facts| facts.is_empty());
+        }
+    }
+
+    pub(super) fn record(&mut self, update: CheckUpdate) {
+        let updates = &mut self.row(&update.service, update.metadata_id.clone()).updates;
+        updates.retain(|earlier| discriminant(&earlier.finding) != discriminant(&update.finding));
+        updates.push(update);
+    }
+
+    pub(super) fn report_role(&mut self, service: &ServiceKey, report: RoleReport) {
+        let row = self.row(service, report.server.clone());
+        row.role = Some(report);
+    }
+
+    /// Offers the oldest rows to `add`, until that returns `None`. It says whether a row needs a write, and
+    /// so is in flight. The others are forgotten. Returns the number of rows in flight.
+    pub(super) fn fill_batch(
+        &mut self,
+        mut add: impl FnMut(&ServiceKey, &str, &PendingRow) -> Option<bool>,
+    ) -> usize {
+        self.in_flight.clear();
+        let mut obsolete = Vec::new();
+        for (ticket, QueuedRow { service, id, .. }) in &self.queue {
+            let Some(row) = self.rows.get_mut(service).and_then(|rows| rows.get_mut(id)) else { continue };
+            let Some(needs_write) = add(service, id, row) else { break };
+            row.is_changed = false;
+            if needs_write { self.in_flight.push(*ticket) } else { obsolete.push(*ticket) }
+        }
+        for ticket in obsolete {
+            self.remove_unchanged(ticket);
+        }
+        self.in_flight.len()
+    }
+
+    /// Forgets the rows in flight if they are committed. Those with a later result queue again.
+    pub(super) fn finish_batch(&mut self, now: Millis, is_committed: bool) {
+        for ticket in std::mem::take(&mut self.in_flight).into_iter().filter(|_| is_committed) {
+            if let Some(changed) = self.remove_unchanged(ticket) {
+                self.enqueue(QueuedRow { since: now, ..changed });
+            }
+        }
+    }
+
+    /// Takes a row out of the queue, and forgets it. One that has changed is kept, and returned.
+    fn remove_unchanged(&mut self, ticket: u64) -> Option<QueuedRow> {
+        let queued = self.queue.remove(&ticket)?;
+        let rows = self.rows.get_mut(&queued.service)?;
+        if rows.get(&queued.id)?.is_changed {
+            return Some(queued);
+        }
+        rows.remove(&queued.id);
+        if rows.is_empty() {
+            self.rows.remove(&queued.service);
+        }
+        None
+    }
+
+    /// Forgets all rows, and returns the health that this member's probes had found for their targets.
+    pub(super) fn clear(&mut self) -> Vec<(TargetId, bool)> {
+        self.queue.clear();
+        self.new_primaries.clear();
+        let rows = std::mem::take(&mut self.rows).into_values().flat_map(BTreeMap::into_values);
+        rows.filter_map(|row| row.health.and_then(|health| Some((health.target?, health.healthy)))).collect()
+    }
+}
