@@ -110,6 +110,8 @@ pub(crate) struct Change {
     pub(crate) replaces: Vec<Box<str>>,
     /// Whether it is refused if it replaces a content that parses by one that does not.
     pub(crate) keeps_valid: bool,
+    /// Whether its only edit, a deletion, also removes the history.
+    pub(crate) purges: bool,
 }
 
 impl Change {

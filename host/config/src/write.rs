@@ -11,7 +11,6 @@ use muster_core::config::{
 };
 use muster_core::persist::outcome::{CreateOutcome, EditOutcome};
 use muster_core::persist::{ChangeCommand, Command};
-use muster_raft::ProposeError;
 
 /// Converts the reply to a command. A failed condition is reported as Nacos's compare-and-set if it `is_cas`.
 pub(crate) fn check_outcome(outcome: EditOutcome, is_cas: bool) -> Result<(), PublishError> {
@@ -40,8 +39,7 @@ impl ConfigService {
         self.apply(Edit::from(publication).into(), author).await
     }
 
-    /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist. On a
-    /// full disk its history is removed too, because that holds the content.
+    /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist.
     ///
     /// # Errors
     /// See [`PublishError`].
@@ -52,6 +50,12 @@ impl ConfigService {
         author: Author,
     ) -> Result<(), PublishError> {
         self.apply(Edit::new(key, ConfigOp::Remove { gray }).into(), author).await.map(drop)
+    }
+
+    /// Like [`Self::remove`] for the formal version, but also removes the history, and so frees its space.
+    pub(crate) async fn purge(&self, key: ConfigKey, author: Author) -> Result<(), PublishError> {
+        let change = Change { purges: true, ..Edit::new(key, ConfigOp::Remove { gray: None }).into() };
+        self.apply(change, author).await.map(drop)
     }
 
     /// Admits and commits `change`. Returns the warnings about its first edit.
@@ -71,13 +75,16 @@ impl ConfigService {
     /// A single edit uses a command of its own, which can also delete on a full disk.
     pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
         let _reservations = self.reserve_quota(&admitted)?;
-        let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
+        let (Change { edits, comment, purges, .. }, verdicts) = admitted.into_parts();
         let terms = EditTerms { comment, ..EditTerms::default() };
         let is_single = edits.len() == 1;
         let mut staged = Vec::new();
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
             if let Some(syntax_error) = &verdict.syntax_error {
                 tracing::warn!(key = %edit.key, %syntax_error, "publishing content with a syntax error");
+            }
+            if purges {
+                return self.commit_purge(edit.key, author).await;
             }
             if is_single {
                 return self.commit_edit(edit, verdict.is_secret, author, terms).await;
@@ -123,25 +130,18 @@ impl ConfigService {
         let is_cas =
             edit.expected.is_empty() && matches!(edit.op, ConfigOp::Publish { expected_md5: Some(_), .. });
         let edit = self.stage(edit, is_secret, author, terms).await?;
-        let purge = match &edit.op {
-            ConfigOp::Remove { gray } => {
-                Some(ConfigEdit { op: ConfigOp::Purge { gray: gray.clone() }, ..edit.clone() })
-            }
-            _ => None,
-        };
-        let purge = match (self.execute_edit(edit).await, purge) {
-            (Err(PublishError::Propose(ProposeError::DiskFull { .. })), Some(purge)) => purge,
-            (outcome, _) => return check_outcome(outcome?, is_cas),
-        };
+        check_outcome(self.execute_edit(edit).await?, is_cas)
+    }
+
+    /// Removes a configuration after its history, which may take several commands.
+    async fn commit_purge(&self, key: ConfigKey, author: &Author) -> Result<(), PublishError> {
+        let purge = self.edit(key, ConfigOp::Purge { gray: None }, author.clone());
         loop {
             match self.execute_edit(purge.clone()).await? {
                 EditOutcome::NotEmpty => {}
-                outcome => break check_outcome(outcome, false)?,
+                outcome => return check_outcome(outcome, false),
             }
         }
-        tracing::warn!(key = %purge.key, "the disk is full: a configuration was deleted together with its \
-            history");
-        Ok(())
     }
 
     /// Converts an edit to its form in the log: encrypts a secret, and uploads a large content.

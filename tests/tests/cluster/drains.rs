@@ -6,6 +6,7 @@ use muster_tests::observe::{ELECTION_TIMEOUT, ports_strong, wait_all_up, wait_fo
 use muster_tests::requests::register;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, eventually};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Barrier;
@@ -120,23 +121,35 @@ fn drains_and_checks_keep_their_meaning_throughout_a_rolling_upgrade() {
 }
 
 #[test]
-fn a_drain_names_full_disks_at_every_member() {
-    let cluster = start();
-    (1..=2).for_each(|port| register(cluster.node(0), "orders", "127.0.0.1", port, "&ephemeral=false"));
+fn drains_and_verdicts_go_on_when_all_disks_are_full() {
+    let cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let [first, second] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let ports = [&first, &second].map(|listener| listener.local_addr().unwrap().port());
+    let long_lived = "&metadata=preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000";
+    ports.iter().for_each(|port| register(cluster.node(0), "orders", "127.0.0.1", *port, long_lived));
+    let (code, output) = muster_at(cluster.node(0), &["service", "check", "orders", "TCP"]);
+    assert_eq!(code, Some(0), "{output}");
     // Less than the reserve that a node keeps.
     (0..3).for_each(|member| cluster.node(member).limit_file_growth(Some(32 << 20)));
+    let address = format!("127.0.0.1:{}", ports[0]);
     for member in 0..3 {
         let node = cluster.node(member);
         eventually(ELECTION_TIMEOUT, || {
             let reply = node.post("/nacos/v1/cs/configs?dataId=a&group=G&content=x");
             ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
         });
-        for flags in [&[][..], &["--force"]] {
-            let (code, output) = muster_at(node, &[&["instance", "drain", "127.0.0.1:1"], flags].concat());
-            assert!(code == Some(1) && output.contains("no room for more durable data"), "{output}");
-            assert!(!output.contains("quorum"), "{output}");
+        for (flag, listed) in [("--force", 1), ("--undo", 2)] {
+            let (code, output) = muster_at(node, &["instance", "drain", &address, flag]);
+            assert_eq!((code, ports_strong(node, "orders").len()), (Some(0), listed), "{output}");
         }
     }
+    drop(first);
+    eventually(ELECTION_TIMEOUT, || {
+        let listed = ports_strong(cluster.node(1), "orders");
+        ensure(listed.len() == 1, || format!("{listed:?}"))
+    });
 }
 
 #[test]

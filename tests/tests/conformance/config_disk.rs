@@ -2,6 +2,7 @@
 //!
 //! A full disk is simulated with a file size limit, which the node treats as its free space.
 
+use muster_tests::cli::muster_at;
 use muster_tests::wait::ensure;
 use muster_tests::{Node, Reply, Request, eventually};
 use std::os::unix::fs::MetadataExt;
@@ -58,7 +59,7 @@ fn large_content_takes_at_most_three_times_its_size() {
 }
 
 #[test]
-fn a_configuration_can_be_deleted_on_a_full_disk() {
+fn a_deletion_on_a_full_disk_keeps_the_history_until_it_is_purged() {
     let node = Node::start();
     publish(&node, "app", "one").is(200, "true");
     node.limit_file_growth(Some(reserved_bytes(&node) / 2));
@@ -67,11 +68,14 @@ fn a_configuration_can_be_deleted_on_a_full_disk() {
         ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
     });
     node.delete(target("app")).is(200, "true");
-    assert_eq!((node.get(target("app")).status, history_count(&node, "app")), (404, 0));
+    assert_eq!((node.get(target("app")).status, history_count(&node, "app")), (404, 2));
+    let (code, output) = muster_at(&node, &["config", "delete", "app", "-g", "G", "--purge"]);
+    assert!(code == Some(0) && output.contains("2 history records"), "{output}");
+    assert_eq!(history_count(&node, "app"), 0);
 }
 
 #[test]
-fn oversized_write_is_rejected_atomically_and_deletion_frees_space() {
+fn oversized_write_is_rejected_atomically_and_a_purge_frees_space() {
     let node = Node::start();
     let content = "x".repeat(MIB as usize);
     publish(&node, "deleted", &content.repeat(2)).is(200, "true");
@@ -92,7 +96,7 @@ fn oversized_write_is_rejected_atomically_and_deletion_frees_space() {
     assert_eq!((last_log_index(), node.get(target("large")).status), (before, 404), "nothing was committed");
 
     let full = disk_usage(&node);
-    node.delete(target("deleted")).is(200, "true");
+    node.delete("/nacos/v3/admin/cs/config?dataId=deleted&groupName=G&purge=true").data();
     eventually(TIMEOUT, || {
         ensure(disk_usage(&node) < full - 2 * MIB, || format!("{} of {full}", disk_usage(&node)))
     });

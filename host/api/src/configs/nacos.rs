@@ -77,6 +77,9 @@ types! {
         /// Fail with the status 404 if there is nothing to delete.
         #[serde(default)]
         pub must_exist: bool,
+        /// Also remove its history, even if it is already deleted. Needs the permission to write members.
+        #[serde(default)]
+        pub purge: bool,
     }
 
     /// Delete configurations by id.

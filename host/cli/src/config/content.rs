@@ -3,12 +3,12 @@
 use super::write::{self, PublishArgs};
 use super::{ConfigKeyArgs, list, read_text};
 use crate::node_api::Received;
-use crate::output::{OutputArgs, print_raw};
+use crate::output::{OutputArgs, count, print_raw};
 use crate::{Failure, print_line, warn};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
-    ChangeEdit, ChangeRequest, ConfigRecordDetail, ConfigTypeName, DeleteConfig, EditAction, ExplainConfig,
-    GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, SubmitChange, WriteConfig,
+    ChangeEdit, ChangeRequest, ConfigBasicInfo, ConfigRecordDetail, ConfigTypeName, DeleteConfig, EditAction,
+    ExplainConfig, GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, SubmitChange, WriteConfig,
 };
 use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;
@@ -200,8 +200,12 @@ pub(super) async fn publish(
 }
 
 pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result<(), Failure> {
-    let request =
-        DeleteConfig { config: config.params(), gray_name: gray.map(str::to_owned), must_exist: true };
+    let request = DeleteConfig {
+        config: config.params(),
+        gray_name: gray.map(str::to_owned),
+        must_exist: true,
+        purge: false,
+    };
     let is_deleted = config.scope.server.find(&request).await?.is_some();
     print_line(&match (is_deleted, gray) {
         (true, None) => deleted(config).await,
@@ -218,6 +222,25 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
             )));
         }
     });
+    Ok(())
+}
+
+pub(super) async fn purge(config: &ConfigKeyArgs) -> Result<(), Failure> {
+    let records = list::history_records(config).await?.data.len();
+    let is_in_group = |item: &ConfigBasicInfo| item.group_name == config.scope.group();
+    if records == 0 && !list::in_all_groups(config).await?.iter().any(is_in_group) {
+        warn(format!("nothing to purge: there is no {config}, and no history of it"));
+        return Ok(());
+    }
+    let request = DeleteConfig { config: config.params(), gray_name: None, must_exist: false, purge: true };
+    config.scope.server.call(&request).await?;
+    // A node of the previous release only deletes it.
+    if !list::history_records(config).await?.data.is_empty() {
+        return Err(Failure::failed(format!(
+            "{config} still has a history: delete its beta releases, upgrade all members, and try again"
+        )));
+    }
+    print_line(&format!("Purged {config} and {}. Nothing can restore it.", count(records, "history record")));
     Ok(())
 }
 

@@ -62,6 +62,9 @@ pub(super) enum Command {
         /// Propose the deletion for approval, with this note
         #[arg(long, value_name = "NOTE", conflicts_with = "gray")]
         propose: Option<String>,
+        /// Also delete its history, which frees the disk space; nothing can restore it
+        #[arg(long, conflicts_with_all = ["gray", "propose"])]
+        purge: bool,
     },
     /// List configurations
     List(list::ListArgs),
@@ -181,6 +184,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Delete { config, propose: Some(note), .. } => {
                 content::propose_deletion(&config, note).await
             }
+            Command::Delete { config, purge: true, .. } => content::purge(&config).await,
             Command::Delete { config, gray, .. } => content::delete(&config, gray.as_deref()).await,
             Command::Apply(apply) => return apply::run(&apply).await,
             Command::List(list) => list::run(list).await,

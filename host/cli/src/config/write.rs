@@ -115,7 +115,7 @@ pub(super) async fn remove(
     if has_terms(&terms) {
         server.call(&RemoveConfig { config, gray_name: None, terms }).await?;
     } else {
-        server.call(&DeleteConfig { config, gray_name: None, must_exist: false }).await?;
+        server.call(&DeleteConfig { config, gray_name: None, must_exist: false, purge: false }).await?;
     }
     Ok(())
 }

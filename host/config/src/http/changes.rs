@@ -64,6 +64,7 @@ async fn admit(
     configs.read_barrier_before_write().await.map_err(PublishError::from)?;
     let comment = comment.as_deref().map(str::trim).filter(|text| !text.is_empty());
     let change = Change {
+        purges: false,
         comment: comment.map(|text| check_comment("comment", text)).transpose()?,
         edits: edits.into_iter().map(|one| edit(call, namespace, one)).collect::<Result<_, _>>()?,
         replaces: replaces.into_iter().map(Into::into).collect(),

@@ -8,6 +8,7 @@ use crate::guards::{GuardError, WriteGuards};
 use crate::{Author, LoadedVersion, Publication, PublishWarnings, version_of};
 use ::http::{HeaderName, HeaderValue};
 use muster_api::headers::ROLLBACK_HEADER;
+use muster_core::access::{AccessRequirement, Action, ResourceKind};
 use muster_core::config::{
     BETA, ConfigKey, ConfigOp, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace,
     parse_tags,
@@ -192,6 +193,14 @@ pub(super) async fn remove(call: &Call<'_>) -> Result<(), ApiError> {
     let key = key(call)?;
     let gray = guards(call)?.for_delete()?;
     let configs = &call.app.configs;
+    if call.params.flag("purge", BoolSyntax::Strict)? == Some(true) {
+        // The history is what lets an operator undo the mistakes of those who may write.
+        call.require(AccessRequirement::Permission(Action::Write, ResourceKind::Members)).await?;
+        if gray.is_some() {
+            return Err(ApiError::illegal("purge removes a configuration, not one of its beta releases"));
+        }
+        return Ok(configs.purge(key, author(call)).await?);
+    }
     if call.params.flag("mustExist", BoolSyntax::Strict)? == Some(true) {
         configs.read_barrier().await.map_err(super::barrier_error)?;
         let version = gray.as_deref().unwrap_or_default();

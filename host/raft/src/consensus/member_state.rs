@@ -95,8 +95,10 @@ impl NodeState {
             reports: Mutex::default(),
             level: AtomicU32::new(0),
         };
-        node_state.ballast.allocate();
         node_state.check_disk_space();
+        if !node_state.is_low_on_space() {
+            node_state.ballast.allocate();
+        }
         node_state
     }
 
@@ -240,7 +242,7 @@ impl NodeState {
         self.ballast.release();
     }
 
-    /// Releases the ballast for a deletion that does not fit otherwise. It is allocated again once disk space
+    /// Releases the ballast for a write that does not fit otherwise. It is allocated again once disk space
     /// recovers.
     pub(crate) fn release_ballast(&self) {
         if self.is_low_on_space() {
@@ -297,6 +299,15 @@ impl NodeState {
 
     pub(crate) fn has_no_successor(&self) -> bool {
         self.no_successor.load(Ordering::Acquire)
+    }
+
+    /// Returns whether an entry of `bytes` from the leader fits, using the ballast too if necessary.
+    /// The leader has admitted it, so it may be a verdict that must not wait for free space.
+    pub(crate) fn make_room_for(&self, bytes: usize) -> bool {
+        self.has_space_for(bytes) || {
+            self.release_ballast();
+            self.has_space_for(bytes)
+        }
     }
 
     /// Returns whether an entry of `bytes` fits, using the reserve if necessary.

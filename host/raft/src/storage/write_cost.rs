@@ -5,8 +5,11 @@ use crate::storage::rows::{LatestRows, encoded};
 use crate::types::inner_command;
 use muster_core::access::AccessCommand;
 use muster_core::config::{ConfigOp, NamespaceOp, ProposalOutcome};
+use muster_core::instance::{Metadata, Overlay, is_check_result_key};
 use muster_core::migration::MigrationChange;
-use muster_core::persist::{CHUNK_PAGE, ChangeCommand, Command, RowChange, RowKey, UploadOp, apply};
+use muster_core::persist::{
+    CHUNK_PAGE, ChangeCommand, Command, MetadataEdit, RowChange, RowKey, UploadOp, apply,
+};
 use muster_core::rollout::PluginOp;
 
 /// Bytes of the smallest page of the data file. Larger ones are powers of two.
@@ -43,24 +46,32 @@ fn page_size_for(bytes: usize) -> u64 {
     (bytes as u64 + PAGE).next_power_of_two()
 }
 
-/// Classifies a command for admission when disk space is low.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WritePurpose {
-    /// It adds data, and must not use the reserve.
-    Add,
-    /// It removes data or permissions, or changes a small value, and may use the reserve.
-    Remove,
-    /// It deletes a configuration by moving its content to the history, which frees nothing.
-    Archive,
+/// Returns whether `command` may use the reserve: it removes data or permissions, or decides who gets calls.
+/// The deletion of a configuration frees nothing, since the history keeps its content.
+pub(crate) fn may_use_reserve(command: &Command) -> bool {
+    inner_command(command).is_some_and(|command| removes(command) || steers_calls(command))
 }
 
-impl WritePurpose {
-    pub(crate) fn classify(command: &Command) -> Self {
-        match inner_command(command) {
-            Some(Command::Config(edit)) if edit.op == (ConfigOp::Remove { gray: None }) => Self::Archive,
-            Some(command) if removes(command) => Self::Remove,
-            _ => Self::Add,
-        }
+/// Returns whether `command` is the result of a check, or takes an instance out of service or back.
+fn steers_calls(command: &Command) -> bool {
+    let has_only_results = |metadata: &Metadata| metadata.iter().all(|(key, _)| is_check_result_key(key));
+    match command {
+        Command::BatchMetadata { edit: MetadataEdit::Put(metadata), .. }
+        | Command::PatchOverlay { metadata: Some(metadata), .. }
+        | Command::SetOverlay { overlay: Some(Overlay { metadata, .. }), .. } => has_only_results(metadata),
+        command => matches!(
+            command,
+            Command::BatchMetadata { .. }
+                | Command::PatchOverlay { .. }
+                | Command::SetOverlay { .. }
+                | Command::SetHealth { .. }
+                | Command::RecordChecks(_)
+                | Command::SetFacts { .. }
+                | Command::Primary { .. }
+                | Command::Drain { .. }
+                | Command::EndDrain { .. }
+                | Command::ReplaceUnchanged(_)
+        ),
     }
 }
 
@@ -91,16 +102,10 @@ fn removes(command: &Command) -> bool {
                 | Command::ForgetBases(_)
                 | Command::ImportInstance { instance: None, .. }
                 | Command::TrimHistory(_)
-                | Command::SetHealth { .. }
-                | Command::RecordChecks(_)
-                | Command::SetFacts { .. }
-                | Command::Primary { .. }
-                | Command::EndDrain { .. }
                 | Command::RemoveCluster { .. }
                 | Command::ReplaceCheck { settings: None, .. }
                 | Command::BindCheck { check: None, .. }
                 | Command::SetSwitch { .. }
-                | Command::SetOverlay { overlay: None, .. }
                 | Command::SetLabels { labels: None, .. }
                 | Command::SetQuota { quota: None, .. }
                 | Command::Namespace { op: NamespaceOp::Delete, .. }

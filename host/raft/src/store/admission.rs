@@ -6,7 +6,7 @@
 use crate::error::ProposeError;
 use crate::space::reservations::SpaceReservation;
 use crate::storage::db::blocking;
-use crate::storage::write_cost::{self, WritePurpose};
+use crate::storage::write_cost;
 use crate::store::Store;
 use crate::types::EncodedCommand;
 use std::collections::BTreeSet;
@@ -31,49 +31,37 @@ impl Store {
             Err(error @ ProposeError::Storage { .. }) => return Err(error),
             can_grow => can_grow,
         };
-        let (purpose, bytes) = self.cost_of(command).await?;
+        let (may_use_reserve, bytes) = self.cost_of(command).await?;
         node_state.check_disk_space();
         let reservations = node_state.reservations();
-        let spare = self.spare();
-        let is_full = can_grow.is_err() || reservations.has_unmet_demand(spare);
         let disk_full = |reason: String| ProposeError::DiskFull { reason };
-        match purpose {
-            WritePurpose::Add => {
-                can_grow?;
-                let reservation = reservations.reserve(bytes, spare).ok_or_else(|| {
-                    reservations.record_rejection(bytes);
-                    disk_full(format!(
-                        "this write takes {bytes} bytes, and {spare} are left above the reserve"
-                    ))
-                });
-                reservation.map(Some)
-            }
-            // The caller purges the configuration instead.
-            WritePurpose::Archive if is_full => {
-                Err(can_grow.err().unwrap_or_else(|| disk_full("its history would keep the content".into())))
-            }
-            WritePurpose::Archive | WritePurpose::Remove => {
-                let reservation = reservations.reserve(bytes, node_state.usable_bytes()).or_else(|| {
-                    node_state.release_ballast();
-                    reservations.reserve(bytes, node_state.usable_bytes())
-                });
-                let too_full =
-                    || disk_full(format!("even this deletion takes {bytes} bytes until it is committed"));
-                reservation.map(Some).ok_or_else(|| can_grow.err().unwrap_or_else(too_full))
-            }
+        if !may_use_reserve {
+            can_grow?;
+            let spare = self.spare();
+            return reservations.reserve(bytes, spare).map(Some).ok_or_else(|| {
+                disk_full(format!("this write takes {bytes} bytes, and {spare} are left above the reserve"))
+            });
         }
+        let reservation = reservations.reserve(bytes, node_state.usable_bytes()).or_else(|| {
+            node_state.release_ballast();
+            reservations.reserve(bytes, node_state.usable_bytes())
+        });
+        let too_full =
+            || disk_full(format!("this write takes {bytes} bytes, and even the reserve is used up"));
+        reservation.map(Some).ok_or_else(|| can_grow.err().unwrap_or_else(too_full))
     }
 
-    async fn cost_of(&self, command: &EncodedCommand) -> Result<(WritePurpose, u64), ProposeError> {
+    /// Returns whether `command` may use the reserve, and the bytes that it needs.
+    async fn cost_of(&self, command: &EncodedCommand) -> Result<(bool, u64), ProposeError> {
         let encoded_bytes = command.size();
         let command =
             command.decode().map_err(|error| ProposeError::Unstorable { reason: error.to_string() })?;
-        let purpose = WritePurpose::classify(&command);
+        let may_use_reserve = write_cost::may_use_reserve(&command);
         let cost = blocking(&self.0.context.db, move |db| {
             db.rows(|rows| write_cost::estimate(rows, &command, encoded_bytes))
         })
         .await;
-        Ok((purpose, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
+        Ok((may_use_reserve, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
     }
 
     /// Returns the bytes above the reserve available on both this node and a quorum. Voters that do not

@@ -34,6 +34,8 @@ pub(super) async fn run(inner: Weak<StoreInner>) {
         if store.0.context.node_state.spare_bytes() >= LOW_SPACE_BYTES
             || applied == cleaned_index
             || store.0.fault.load().is_some()
+            // Its own commits would fail, and with them the file.
+            || !store.0.context.node_state.has_space_for(0)
         {
             continue;
         }

@@ -12,9 +12,9 @@ use crate::membership::group::RaftGroupId;
 use crate::store::Store;
 use crate::types::{EncodedCommand, Fatal, NodeId, TypeConfig};
 use futures_util::future::BoxFuture;
-use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::{AppendEntriesRequest, AppendError};
+use openraft::{EntryPayload, ReadPolicy};
 use serde_json::value::RawValue;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -173,7 +173,15 @@ impl Store {
         if log.is_stalled() && log.wait_until_idle().await.is_err() {
             return RaftResponse::Append(Err(RemoteError::stopped()));
         }
-        let fits = request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size));
+        // A new leader may repeat entries that this member has, and those take no space.
+        let applied = engine.metrics.borrow().last_applied.map(|id| id.index);
+        let known = request.entries.iter().take_while(|entry| Some(entry.log_id.index) <= applied);
+        let known_bytes = known.map(|entry| match &entry.payload {
+            EntryPayload::Normal(batch) => batch.commands.iter().map(EncodedCommand::size).sum(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+        });
+        let size = size.saturating_sub(known_bytes.sum());
+        let fits = request.entries.is_empty() || node_state.accept_data_if(node_state.make_room_for(size));
         if !fits {
             request.entries.clear();
         }

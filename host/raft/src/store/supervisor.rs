@@ -78,6 +78,8 @@ async fn reopen(inner: &Arc<StoreInner>) -> Result<(), String> {
     }
     let mut backoff = REOPEN_BACKOFF.0;
     loop {
+        // The failure may have been a full disk, even if its error says something else.
+        inner.context.node_state.make_room_for(0);
         let error = match try_open(inner).await {
             Ok(()) => return Ok(()),
             Err(error) => error,
