@@ -111,6 +111,25 @@ tests:
               description: Run `muster access key list`, replace the key, and remove the old one.
       - {eval_time: 3m, alertname: MusterApiKeyExpires, exp_alerts: []}
 
+  # A disk is slow for a minute.
+  - interval: 30s
+    input_series:
+      - series: 'muster_verdict_backlog_seconds{instance="a"}'
+        values: 0 10 40 0
+      - series: 'muster_disk_sync_seconds{instance="b"}'
+        values: 0 2 2 0
+    alert_rule_test:
+      - {eval_time: 30s, alertname: MusterVerdictBacklog, exp_alerts: []}
+      - eval_time: 1m
+        alertname: MusterVerdictBacklog
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: Results of health checks on a have waited 40s for their write
+              runbook: operations/troubleshooting.html#results-of-checks-wait
+              description: Failing instances keep their calls. The latest disk sync took up to 2s. Run `muster status` for the cause.
+      - {eval_time: 2m, alertname: MusterVerdictBacklog, exp_alerts: []}
+
   # The link stops after a minute, and returns three minutes later.
   - interval: 1m
     input_series:

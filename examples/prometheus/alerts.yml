@@ -293,6 +293,18 @@ groups:
           runbook: operations/sites.html#choose-the-scope
           description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
 
+      # The age already says how long it has lasted.
+      - alert: MusterVerdictBacklog
+        expr: muster_verdict_backlog_seconds > 15
+        labels: {severity: critical}
+        annotations:
+          summary: "Results of health checks on {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for their write"
+          runbook: operations/troubleshooting.html#results-of-checks-wait
+          description: >-
+            Failing instances keep their calls. The latest disk sync took up to
+            {{ with query "max(muster_disk_sync_seconds)" }}{{ . | first | value | humanizeDuration }}{{ end }}.
+            Run `muster status` for the cause.
+
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5
         for: 5m
