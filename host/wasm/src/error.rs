@@ -117,6 +117,17 @@ pub enum FaultKind {
     Internal,
 }
 
+/// The calls that a quarantine applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuarantineExtent {
+    /// All.
+    Plugin,
+    /// Those of a filter for one service.
+    Service,
+    /// The probes of one instance.
+    Instance,
+}
+
 /// Error of a plugin call. It says nothing about the target: health, membership and pushed lists remain
 /// unchanged.
 ///
@@ -179,8 +190,8 @@ pub enum PluginError {
     Quarantined {
         /// Plugin name.
         plugin: String,
-        /// `false` if the quarantine applies only to the service for which the plugin keeps failing.
-        is_global: bool,
+        /// The calls that it applies to.
+        extent: QuarantineExtent,
         /// Time until a trial call is admitted.
         retry_in: Duration,
     },
@@ -245,8 +256,12 @@ impl PluginError {
             Self::Fault { message, .. } => message.clone(),
             Self::NotGranted { message, grant, .. } => format!("{message}: access is not granted; {grant}"),
             Self::Overloaded { text, .. } => format!("overloaded: {text}"),
-            Self::Quarantined { is_global, retry_in, .. } => {
-                let extent = if *is_global { "" } else { ", for this service only" };
+            Self::Quarantined { extent, retry_in, .. } => {
+                let extent = match extent {
+                    QuarantineExtent::Plugin => "",
+                    QuarantineExtent::Service => ", for this service only",
+                    QuarantineExtent::Instance => ", for this instance only",
+                };
                 format!("quarantined for another {retry_in:?}{extent}")
             }
             Self::Disabled { .. } => "disabled by an operator".into(),

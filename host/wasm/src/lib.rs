@@ -48,7 +48,7 @@ mod test_call;
 mod trace;
 mod version;
 
-pub use error::{FaultKind, HostError, LoadError, PluginError};
+pub use error::{FaultKind, HostError, LoadError, PluginError, QuarantineExtent};
 pub use fault_table::FaultVerdict;
 pub use host::{PluginHost, PluginHostOptions};
 pub use input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber, SubscriberReads};

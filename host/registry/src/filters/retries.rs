@@ -86,8 +86,11 @@ mod tests {
         retries.record_failure(&service("off"), &PluginError::Disabled { plugin: "p".into() });
         assert!(retries.0.is_empty(), "releasing the quarantine pushes the lists");
         let retry_in = Duration::from_secs(30);
-        let quarantined =
-            |retry_in| PluginError::Quarantined { plugin: "p".into(), is_global: true, retry_in };
+        let quarantined = |retry_in| PluginError::Quarantined {
+            plugin: "p".into(),
+            extent: muster_wasm::QuarantineExtent::Plugin,
+            retry_in,
+        };
         retries.record_failure(&service("quarantined"), &quarantined(retry_in));
         retries.record_failure(&service("late"), &deadline_error());
         assert_eq!(due_after(&mut retries, &service("late")), Some(5));

@@ -87,7 +87,7 @@ impl HealthCheck {
     }
 
     /// Returns a handle for trying settings out.
-    /// Its faults quarantine no service, and a service's do not affect it.
+    /// Its faults delay no target's probes, and a target's faults do not affect it.
     #[must_use]
     pub fn for_tests(self) -> Self {
         Self { is_test: true, ..self }

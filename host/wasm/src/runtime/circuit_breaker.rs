@@ -1,8 +1,10 @@
 //! Circuit breakers that quarantine a repeatedly failing plugin.
 //!
-//! The quarantine applies to the affected service, or to all services if the plugin fails for several and
-//! succeeds for none. No I/O: time is an argument, in milliseconds since any fixed instant.
+//! The quarantine of a filter applies to the affected service, or to all if the plugin fails for several and
+//! succeeds for none. The probes of a health check never meet it: their targets have a [`TargetBackoff`].
+//! No I/O: time is an argument, in milliseconds since any fixed instant.
 
+use super::target_backoff::TargetBackoff;
 use muster_core::Millis;
 use muster_core::plugin::{Settings, Target};
 use std::collections::HashMap;
@@ -38,23 +40,24 @@ pub(crate) enum PluginCaller {
     /// The node itself.
     #[default]
     Node,
-    /// A service, whose owners control its settings, targets and instances; and its privileged settings,
-    /// which may be code.
-    Service(u64, u64),
+    /// A filtered service, whose owners control its instances.
+    Service(u64),
+    /// The target of a health check, with its privileged settings, which may be code.
+    Target(u64),
     /// Validation or test of proposed settings. Faults here affect no other caller.
     Validation(u64),
 }
 
 impl PluginCaller {
     pub(crate) fn for_service(namespace: &str, group: &str, service: &str) -> Self {
-        Self::Service(hash_of(&(namespace, group, service)), 0)
+        Self::Service(hash_of(&(namespace, group, service)))
     }
 
-    /// A change of one of the `privileged` settings, such as a corrected script, ends
-    /// the service's quarantine.
+    /// A change of one of the `privileged` settings, such as a corrected script, ends the target's back-off.
     pub(crate) fn for_check(target: &Target, settings: &Settings, privileged: &[String]) -> Self {
         let values: Vec<_> = privileged.iter().map(|key| settings.get(key)).collect();
-        Self::Service(hash_of(&(&target.namespace, &target.group, &target.service)), hash_of(&values))
+        let Target { namespace, group, service, cluster, address, port, metadata: _ } = target;
+        Self::Target(hash_of(&(namespace, group, service, cluster, address, port, values)))
     }
 
     pub(crate) fn for_validation(settings: &Settings) -> Self {
@@ -77,6 +80,7 @@ fn hash_of(value: &impl Hash) -> u64 {
 pub(crate) enum QuarantineScope {
     Global(Millis),
     PerCaller(Millis),
+    PerTarget(Millis),
 }
 
 /// The circuit breakers of one plugin. Faults caused by one service (bad settings, a misbehaving server) do
@@ -88,11 +92,15 @@ pub(crate) struct CircuitBreakers {
     per_caller: HashMap<PluginCaller, CircuitBreaker>,
     /// The last two services with a successful call, and its time.
     recent_successes: [Option<(PluginCaller, Millis)>; 2],
+    pub(super) targets: TargetBackoff,
 }
 
 impl CircuitBreakers {
     /// Admits a call, or returns the time to wait.
     pub(crate) fn admit(&mut self, now: Millis, caller: PluginCaller) -> Result<(), QuarantineScope> {
+        if let PluginCaller::Target(target) = caller {
+            return self.targets.admit(now, target).map_err(QuarantineScope::PerTarget);
+        }
         self.global.admit(now).map_err(QuarantineScope::Global)?;
         self.per_caller
             .get_mut(&caller)
@@ -100,13 +108,26 @@ impl CircuitBreakers {
             .map_err(QuarantineScope::PerCaller)
     }
 
-    /// Records the outcome of a call. Returns the quarantine that it triggered, if any.
-    pub(crate) fn record(
+    /// Like [`Self::record`], for any caller. The call has used `cpu_permille` of its CPU limit.
+    pub(crate) fn record_call(
         &mut self,
         now: Millis,
         caller: PluginCaller,
-        outcome: CallOutcome,
+        (outcome, cpu_permille): (CallOutcome, u16),
     ) -> Option<QuarantineScope> {
+        let PluginCaller::Target(target) = caller else { return self.record(now, caller, outcome) };
+        match outcome {
+            CallOutcome::Success => self.targets.record_success(target),
+            CallOutcome::Neutral => self.targets.record_neutral(target),
+            CallOutcome::Fault => {
+                return self.targets.record_fault(now, target, cpu_permille).map(QuarantineScope::PerTarget);
+            }
+        }
+        None
+    }
+
+    /// Records the outcome of a call. Returns the quarantine that it triggered, if any.
+    fn record(&mut self, now: Millis, caller: PluginCaller, outcome: CallOutcome) -> Option<QuarantineScope> {
         if outcome == CallOutcome::Success && matches!(caller, PluginCaller::Service(..)) {
             self.record_success(now, caller);
         }
@@ -143,7 +164,7 @@ impl CircuitBreakers {
     /// Returns the minimum remaining quarantine if the plugin serves no caller, or `None` if it serves one or
     /// has no recent faults.
     pub(crate) fn quarantined(&self, now: Millis) -> Option<Millis> {
-        self.global.quarantined(now).or_else(|| {
+        self.global.quarantined(now).or_else(|| self.targets.quarantined(now)).or_else(|| {
             // A stale breaker belongs to a caller that has stopped calling.
             let quarantine =
                 |breaker: &CircuitBreaker| breaker.quarantined(now).filter(|_| !breaker.is_stale(now));
@@ -177,12 +198,12 @@ impl CircuitBreakers {
     /// other services too, and succeeds for none.
     fn is_global_failure(&self, now: Millis, caller: PluginCaller) -> bool {
         let fails = |own: u64, (other, breaker): (&PluginCaller, &CircuitBreaker)| {
-            matches!(other, PluginCaller::Service(service, _) if *service != own) && !breaker.is_stale(now)
+            matches!(other, PluginCaller::Service(service) if *service != own) && !breaker.is_stale(now)
         };
         let is_plugin_fault = match caller {
             PluginCaller::Node => true,
-            PluginCaller::Service(own, _) => self.per_caller.iter().any(|other| fails(own, other)),
-            PluginCaller::Validation(_) => false,
+            PluginCaller::Service(own) => self.per_caller.iter().any(|other| fails(own, other)),
+            PluginCaller::Target(_) | PluginCaller::Validation(_) => false,
         };
         is_plugin_fault && !self.serves_others(now, caller)
     }
@@ -409,7 +430,7 @@ mod tests {
     #[test]
     fn number_of_tracked_services_is_limited() {
         let mut breakers = CircuitBreakers::default();
-        let caller = |index: usize| PluginCaller::Service(index as u64, 0);
+        let caller = |index: usize| PluginCaller::Service(index as u64);
         breakers.record(Millis(0), caller(0), CallOutcome::Success);
         breakers.record(Millis(0), caller(1), CallOutcome::Success);
         for index in 0..MAX_TRACKED_CALLERS + 100 {

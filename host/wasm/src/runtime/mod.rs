@@ -14,4 +14,5 @@ pub(crate) mod metrics;
 pub(crate) mod plugin;
 mod pool_size;
 pub(crate) mod registry;
+mod target_backoff;
 pub(crate) mod validation;

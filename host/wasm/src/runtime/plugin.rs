@@ -17,7 +17,7 @@ use crate::sandbox::connection_pool::{PooledConnection, ProbeConnectionPool};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplayCache;
 use crate::sandbox::world::{Exports, LinkedWorld};
-use crate::{FaultKind, PluginError};
+use crate::{FaultKind, PluginError, QuarantineExtent};
 use muster_core::{
     Millis,
     plugin::{Descriptor, PluginKind, Settings},
@@ -325,6 +325,7 @@ impl LoadedPlugin {
     pub(crate) fn sweep(&self, now: Instant) {
         self.pool.sweep(now);
         self.certificates.sweep(now);
+        self.breakers.lock().targets.sweep(millis_since(self.shared.started, now));
         let mut idle = self.idle.lock();
         let expired: Vec<_> = idle
             .extract_if(.., |guest| now.saturating_duration_since(guest.idle_since) >= IDLE_TIMEOUT)
@@ -373,12 +374,13 @@ impl LoadedPlugin {
                 caller,
             })
             .map_err(|scope| {
-                let (is_global, remaining) = match scope {
-                    QuarantineScope::Global(remaining) => (true, remaining),
-                    QuarantineScope::PerCaller(remaining) => (false, remaining),
+                let (extent, remaining) = match scope {
+                    QuarantineScope::Global(remaining) => (QuarantineExtent::Plugin, remaining),
+                    QuarantineScope::PerCaller(remaining) => (QuarantineExtent::Service, remaining),
+                    QuarantineScope::PerTarget(remaining) => (QuarantineExtent::Instance, remaining),
                 };
                 let retry_in = Duration::from_millis(remaining.0);
-                PluginError::Quarantined { plugin: self.name.to_string(), is_global, retry_in }
+                PluginError::Quarantined { plugin: self.name.to_string(), extent, retry_in }
             })
     }
 
@@ -405,17 +407,24 @@ pub(crate) struct AdmittedCall<'a> {
 }
 
 impl AdmittedCall<'_> {
-    /// Records the call's outcome. Returns whether it triggered a quarantine that leaves no caller served.
-    pub(crate) fn finish(self, outcome: CallOutcome, now: Instant) -> bool {
-        let quarantined = self.record(outcome, now);
+    /// Records the call's outcome.
+    pub(crate) fn finish(self, outcome: CallOutcome, now: Instant) {
+        self.record((outcome, 0), now);
+        std::mem::forget(self);
+    }
+
+    /// Records a fault that used `cpu_permille` of its CPU limit. Returns whether it triggered a quarantine
+    /// that leaves no caller served.
+    pub(crate) fn fail(self, cpu_permille: u16, now: Instant) -> bool {
+        let quarantined = self.record((CallOutcome::Fault, cpu_permille), now);
         std::mem::forget(self);
         quarantined
     }
 
-    fn record(&self, outcome: CallOutcome, now: Instant) -> bool {
+    fn record(&self, outcome: (CallOutcome, u16), now: Instant) -> bool {
         let mut breakers = self.breakers.lock();
         let now = millis_since(self.epoch, now);
-        let opened = breakers.record(now, self.caller, outcome);
+        let opened = breakers.record_call(now, self.caller, outcome);
         let serves_none = opened.is_some() && breakers.quarantined(now).is_some();
         drop(breakers);
         let plugin = self.name;
@@ -423,6 +432,9 @@ impl AdmittedCall<'_> {
             None => {}
             Some(QuarantineScope::PerCaller(Millis(for_ms))) => {
                 tracing::warn!(plugin, for_ms, "plugin quarantined for one service after repeated faults");
+            }
+            Some(QuarantineScope::PerTarget(Millis(for_ms))) => {
+                tracing::warn!(plugin, for_ms, "plugin quarantined for one instance after repeated faults");
             }
             Some(QuarantineScope::Global(Millis(for_ms))) => {
                 tracing::warn!(plugin, for_ms, "plugin quarantined after repeated faults");
@@ -434,7 +446,7 @@ impl AdmittedCall<'_> {
 
 impl Drop for AdmittedCall<'_> {
     fn drop(&mut self) {
-        self.record(CallOutcome::Neutral, Instant::now());
+        self.record((CallOutcome::Neutral, 0), Instant::now());
     }
 }
 

@@ -96,7 +96,7 @@ async fn rejected_version_leaves_the_previous_one_active() {
 }
 
 #[tokio::test]
-async fn repeated_faults_quarantine_only_that_plugin() {
+async fn repeated_faults_quarantine_only_that_instance() {
     let fixture = HostFixture::new().await;
     let check = fixture.check("panics").await;
     for _ in 0..5 {
@@ -110,6 +110,8 @@ async fn repeated_faults_quarantine_only_that_plugin() {
     let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert!(matches!(info.state, PluginState::Quarantined { .. }));
     assert_eq!(info.counters.faults, [("plugin.trap", 5), ("plugin.quarantined", 1)].into());
+    let neighbour = run(&check, silent().await, "nothing").await;
+    assert_eq!(verdict_message(neighbour.result), "", "another instance of the service is probed");
     fixture.check("panics").await;
     assert_eq!(
         verdict_message(run(&check, fixture.silent, "nothing").await.result),

@@ -86,18 +86,24 @@ pub(crate) async fn call<E: GuestExport>(
         }
         Err(CallFailure::Plugin(error)) => {
             plugin.meter.record_failure(error, report.took);
-            let outcome = if error.counts_toward_quarantine(plugin.kind()) {
-                CallOutcome::Fault
-            } else {
-                CallOutcome::Neutral
-            };
-            if admitted.finish(outcome, ended) {
+            if !error.counts_toward_quarantine(plugin.kind()) {
+                admitted.finish(CallOutcome::Neutral, ended);
+            } else if admitted.fail(cpu_permille(plugin, error, report.cost.cpu_time), ended) {
                 drop(plugin.clear_caches());
             }
             tracing::debug!(plugin = &*plugin.name, code = error.code(), %error, "plugin call failed");
         }
     }
     report
+}
+
+/// Returns the share of its CPU limit that a failed call has used. Replacing its instance takes an epoch too.
+fn cpu_permille(plugin: &LoadedPlugin, error: &PluginError, used: Duration) -> u16 {
+    if matches!(error, PluginError::Cpu { .. } | PluginError::Deadline { .. }) {
+        return 1000;
+    }
+    let share = (used.as_millis() + 1) * 1000 / plugin.manifest.cpu().as_millis().max(1);
+    u16::try_from(share).unwrap_or(u16::MAX)
 }
 
 /// Acquires a per-plugin and a global permit.
@@ -267,10 +273,11 @@ async fn call_with_limits<E: GuestExport>(
     {
         guest.store.data().call.redact_message(text);
     }
-    let cost = CallCost { cpu_time: busy, ..cost(plugin, &guest) };
+    let mut cost = CallCost { cpu_time: busy, ..cost(plugin, &guest) };
     if tape.is_none() {
         let used = guest.store.data().call.used_ticks;
         plugin.meter.record_usage(used.into(), cost.memory);
+        cost.cpu_time = Duration::from_millis(used.into());
     }
     let FinishedCall { scope, trace, denial, cache_update, pooled, saved_state, mut notes } =
         guest.store.data_mut().end_call();
