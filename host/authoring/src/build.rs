@@ -6,8 +6,9 @@ use super::sources::{SourceDigests, record_build};
 use super::{Failure, debug_info, first_manifest, load_component, sdk_copy};
 use muster_base::text::read_text;
 use muster_command::{exit, print_line, runtime, warn};
+use muster_core::plugin::PluginKind;
 use muster_trust::{manifest_sections, named_digest, with_digest};
-use muster_wasm::ComponentInfo;
+use muster_wasm::{ComponentInfo, PluginManifest};
 use serde_json::Value;
 use std::fs;
 use std::io;
@@ -56,6 +57,7 @@ pub(super) fn build(root: &Path) -> Result<(PathBuf, ComponentInfo), Failure> {
     }
     let toolchain = toolchain(root)?;
     let sources = SourceDigests::read(root);
+    let is_rust = matches!(toolchain, Toolchain::Cargo);
     let built = match toolchain {
         Toolchain::Cargo => {
             check_target_installed(root)?;
@@ -77,9 +79,24 @@ pub(super) fn build(root: &Path) -> Result<(PathBuf, ComponentInfo), Failure> {
     let stripped = debug_info::strip(&wasm).unwrap_or_else(|_| wasm.clone());
     let sections = embedding(&stripped, &manifest);
     let inspection = write_dist(&[&*stripped, &sections].concat(), &manifest, &component)?;
+    // The runtimes of other languages import sockets whether they use them or not.
+    if is_rust {
+        ungranted_sockets(&inspection, &project::manifest(root)?).into_iter().for_each(warn);
+    }
     project::write(&root.join(project::UNSTRIPPED), &[wasm, sections].concat())?;
     record_build(root, &sources, &built, &inspection.sha256)?;
     Ok((component, inspection))
+}
+
+/// Describes the use of sockets that the manifest does not grant. A library may link them without a call.
+fn ungranted_sockets(inspection: &ComponentInfo, manifest: &PluginManifest) -> Option<String> {
+    let has_sockets = inspection.imports.iter().any(|import| import.starts_with("wasi:sockets/"));
+    let remedy = match inspection.kind {
+        PluginKind::HealthCheck => format!("add to [grants] in {MANIFEST}: wasi-sockets = true"),
+        _ => "only a health check can be granted sockets".to_owned(),
+    };
+    (has_sockets && !manifest.grants.wasi_sockets)
+        .then(|| format!("the component uses std::net, and its connections will be denied; {remedy}"))
 }
 
 fn check_target_installed(root: &Path) -> Result<(), Failure> {

@@ -9,6 +9,7 @@ mod causes;
 mod check;
 mod debug_info;
 mod diff;
+mod embed;
 mod embedded;
 mod events;
 mod faults;
@@ -55,6 +56,8 @@ pub enum Command {
     /// their scripts install.
     /// If the project has no plugin.toml, one is written from the component's name, kind and imports.
     Build(build::BuildArgs),
+    /// Embed a manifest in a component that cargo or another toolchain has built, so that it is one file
+    Embed(embed::EmbedArgs),
     /// Write the WIT interfaces of plugins to a directory, for generating bindings in any language
     Wit(wit::WitArgs),
     /// Show a plugin's world, interface version, imports, grants, size, digest, signatures and settings
@@ -130,6 +133,7 @@ pub fn run(command: Command) -> Result<u8, Failure> {
     match command {
         Command::New(new) => new::run(&new),
         Command::Build(build) => build::run(&build),
+        Command::Embed(embed) => embed::run(&embed),
         Command::Wit(wit) => wit::run(&wit),
         Command::Inspect { plugin, config, output } => inspect::inspect(&plugin, config, output),
         Command::Pack(pack) => ship::pack(&pack),

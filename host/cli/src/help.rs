@@ -66,6 +66,7 @@ const PLUGIN_GROUPS: &[Group] = &[
         &[
             ("new", OWN),
             ("build", OWN),
+            ("embed", "Embed a manifest in a component that another tool has built"),
             ("run", OWN),
             ("record, replay", "Save a call as a trace, or replay traces"),
             ("check, fuzz, bench", "Test a plugin's conformance, robustness or speed"),

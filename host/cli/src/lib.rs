@@ -348,7 +348,7 @@ mod tests {
         /// Commands that print only progress, a confirmation, or the content of a file.
         const ACTIONS: &str = "serve init reload completion man login logout backup restore create update delete \
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
-            promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
+            promote demote assign unassign grant revoke new build embed wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind undo label unlabel rebuild recover encrypt set-health wait retire \
             proposal/approve proposal/reject proposal/revert migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {

@@ -25,7 +25,7 @@ pub use capabilities::{
 pub use key::{KeyFileError, SigningKey};
 pub use manifest::{MAX_MANIFEST_BYTES, embedded_manifest, manifest_sections, named_digest, with_digest};
 pub use muster_settings::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
-pub use package::{Package, PackageError};
+pub use package::{Package, PackageError, own_manifest};
 pub use policy::{PluginOrigin, TrustError, TrustPolicy, TrustStatus};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};
 pub use statement::PackageStatement;

@@ -41,7 +41,12 @@ pub enum PackageError {
         max: usize,
     },
     /// The component has no manifest.
-    #[error("{} has no manifest; write {}", component.display(), manifest.display())]
+    #[error(
+        "{} has no manifest; write {}, or run `muster plugin embed {}`",
+        component.display(),
+        manifest.display(),
+        component.display()
+    )]
     NoManifest {
         /// The component file.
         component: PathBuf,
@@ -116,9 +121,17 @@ impl Package {
     }
 }
 
+/// Returns the manifest that a component has without a `NAME.toml`, if any.
+///
+/// # Errors
+/// See [`embedded_manifest`].
+pub fn own_manifest(wasm: &[u8]) -> Result<Option<Bytes>, LoadError> {
+    Ok(embedded_manifest(wasm)?.map(|text| with_digest(text, &sha256(wasm)).into()))
+}
+
 fn manifest_of_file(path: &Path, wasm: &[u8]) -> Result<Bytes, PackageError> {
-    match embedded_manifest(wasm) {
-        Ok(Some(text)) => Ok(with_digest(text, &sha256(wasm)).into()),
+    match own_manifest(wasm) {
+        Ok(Some(manifest)) => Ok(manifest),
         Ok(None) => Err(PackageError::NoManifest {
             component: path.to_owned(),
             manifest: path.with_extension("toml"),

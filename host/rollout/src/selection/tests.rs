@@ -204,7 +204,10 @@ fn unusable_files_are_skipped_with_a_hint() {
     node.put("c", "", &MANIFEST.replace("own", "file"));
     node.put("d", "other", MANIFEST);
     let warnings = node.warnings();
-    assert_eq!(warnings[0], "plugins: F/a.wasm has no manifest; write F/a.toml");
+    assert_eq!(
+        warnings[0],
+        "plugins: F/a.wasm has no manifest; write F/a.toml, or run `muster plugin embed F/a.wasm`"
+    );
     assert!(warnings[1].starts_with("plugin F/b.toml: manifest: "), "{warnings:?}");
     assert_eq!(
         warnings[2..],
@@ -263,7 +266,11 @@ fn a_named_plugin_without_a_manifest_is_an_error_that_names_the_file() {
     let mut node = TestNode::new();
     node.settings.lookup.kind = "own".into();
     fs::write(node.file("own.wasm"), EMPTY_COMPONENT).unwrap();
-    assert!(node.start().unwrap_err().ends_with("F/own.wasm has no manifest; write F/own.toml"));
+    assert!(
+        node.start().unwrap_err().ends_with(
+            "F/own.wasm has no manifest; write F/own.toml, or run `muster plugin embed F/own.wasm`"
+        )
+    );
 }
 
 #[test]
