@@ -91,6 +91,7 @@ SOLE_SURVIVOR = "cluster::failover::a_sole_survivor_*"
 SLOW_ROLLOUTS = (
     *("cluster::list_rollouts::*", "cluster::mutations::*", "cluster::rollouts::*", "cluster::plugins::subtly_*"),
     "cluster::rollout_accidents::rollback_*",
+    "cluster::rollout_deployments::*",
 )
 # The tests of the recorded primary that need only Redis.
 QUICK_PRIMARY = ("primary::command::*", "primary::former_primary_gets_no_row_on_redis")

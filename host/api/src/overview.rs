@@ -310,6 +310,7 @@ problem_codes! {
     MemberNotVoter: Member,
     MemberUnlisted: Member,
     RolloutPaused: Plugin,
+    PluginRejected: Member,
     SettingsDiffer: Member,
     PluginsDiffer: Member,
     PluginSkipped: Member,

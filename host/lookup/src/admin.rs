@@ -67,7 +67,7 @@ impl LookupAdmin {
         let (ids, mut members) = self.preview_members().await;
         let refused = refusal(&members, kind, force);
         if let Some((this, others)) = members.split_first_mut().filter(|_| refused.is_none()) {
-            let others = others.iter_mut().zip(ids.into_iter().skip(1));
+            let others = others.iter_mut().zip(ids.iter().copied().skip(1));
             let switches = others.filter(|(other, _)| is_configured(other, kind)).map(async |(other, id)| {
                 let result: Result<Result<(), String>, String> = self.request(id, SWITCH, &kind).await;
                 record_switch(other, result.and_then(|switched| switched));
@@ -78,7 +78,7 @@ impl LookupAdmin {
                 record_switch(this, self.switch(kind).await);
             }
         }
-        LookupReport { refused, members }
+        LookupReport { refused, members: without_dropped_addresses(members, &ids) }
     }
 
     async fn preview(&self) -> LookupPreview {
@@ -105,6 +105,16 @@ impl LookupAdmin {
         };
         response.map_err(|error| error.to_string())
     }
+}
+
+/// Leaves out the addresses at which no member was ever reached, and which the switch has dropped.
+fn without_dropped_addresses(members: Vec<MemberLookup>, ids: &[Option<NodeId>]) -> Vec<MemberLookup> {
+    let own = members.first().filter(|this| this.switched).and_then(|this| this.lookup.as_ref());
+    let dropped =
+        own.and_then(|own| own.change.as_ref()).map(|change| change.dropped.clone()).unwrap_or_default();
+    let remaining =
+        members.into_iter().zip(ids).filter(|(member, id)| id.is_some() || !dropped.contains(&member.member));
+    remaining.map(|(member, _)| member).collect()
 }
 
 fn is_configured(member: &MemberLookup, kind: &str) -> bool {

@@ -13,6 +13,10 @@ use muster_wasm::{PluginHost, PluginState, PluginVersion};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Time for a lookup to arrive from another member. It leaves the rest of a switch's timeout for the call.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Creates lookup sources.
 pub trait SourceFactory: Send + 'static {
@@ -125,7 +129,7 @@ impl SourceFactory for PluginSourceFactory {
     type Source = PluginSource;
 
     async fn create(&mut self, kind: &str) -> Result<NewSource<PluginSource>, SwitchError> {
-        let (settings, secrets, selection) = read_settings(self.node.file.as_deref()).await?;
+        let (settings, secrets, selection) = read_settings(&self.node, &self.rollouts).await?;
         let identity = (PluginKind::MemberLookup, kind.to_owned());
         let Some(component) = selection.components.iter().find(|item| item.identity() == identity).cloned()
         else {
@@ -188,10 +192,24 @@ pub async fn load_file(host: &PluginHost, file: PluginPackage) -> Result<LookupG
     plugins::load(host, components).await.map(|_| granted)
 }
 
-/// Reads the settings file and the files that it names, as a start would.
+/// Reads the settings file and the files that it names, as a start would. Waits for a lookup whose file has
+/// just been copied to another member.
 pub(crate) async fn read_settings(
-    file: Option<&Path>,
+    node: &LookupNode,
+    rollouts: &RolloutHandle,
 ) -> Result<(Settings, SecretStore, PluginSelection), SwitchError> {
+    let (settings, secrets, selection) = read_files(node.file.as_deref()).await?;
+    let identity = (PluginKind::MemberLookup, settings.lookup.kind.clone());
+    if selection.components.iter().any(|component| component.identity() == identity) {
+        return Ok((settings, secrets, selection));
+    }
+    let arrival = rollouts.await_plugin(&node.host, identity.0, &identity.1);
+    let arrived = tokio::time::timeout(ARRIVAL_TIMEOUT, arrival).await;
+    arrived.map_err(|_| SwitchError::Arriving { kind: settings.lookup.kind })?;
+    read_files(node.file.as_deref()).await
+}
+
+async fn read_files(file: Option<&Path>) -> Result<(Settings, SecretStore, PluginSelection), SwitchError> {
     let file = file.ok_or(SwitchError::NoFile)?.to_owned();
     let read = tokio::task::spawn_blocking(move || {
         let settings = Settings::load(&file)?;

@@ -72,7 +72,7 @@ impl From<SwitchError> for ApiError {
             | SwitchError::EmptyList { .. }
             | SwitchError::TimedOut { .. }
             | SwitchError::Busy => Self::server_error(&error),
-            SwitchError::Stopping => Self::unavailable(&error),
+            SwitchError::Arriving { .. } | SwitchError::Stopping => Self::unavailable(&error),
         }
     }
 }

@@ -341,8 +341,14 @@ impl<M: SourceFactory> LookupTask<M> {
             tracing::warn!(node = own_address, "member list does not include this node; adding it");
         }
         self.warned_self_missing = !includes_self;
-        let count = self.members.count_others(members) + 1;
-        tracing::info!(lookup = self.schedule.name, members = count, "member list");
+        // A source without cookies returns its whole list at every poll, in any order.
+        let is_same = |last: &Vec<FoundMember>| {
+            last.len() == members.len() && members.iter().all(|member| last.contains(member))
+        };
+        if !self.serving || !self.last.as_ref().is_some_and(is_same) {
+            let count = self.members.count_others(members) + 1;
+            tracing::info!(lookup = self.schedule.name, members = count, "member list");
+        }
     }
 
     fn save(&self, members: &[FoundMember]) {

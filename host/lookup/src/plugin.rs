@@ -3,8 +3,8 @@
 use crate::{MemberSource, NoMembers};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
+use muster_rollout::ActiveTrials;
 use muster_rollout::plugins::PluginComponent;
-use muster_rollout::{ActiveTrials, CallResult};
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_settings::{self as settings, STANDALONE, nearest};
 use muster_wasm::{
@@ -300,15 +300,8 @@ impl MemberSource for PluginSource {
         let earlier = earlier.as_deref();
         let listing = match trial {
             Some(trial) => {
-                let find = |version: PluginVersion| async move {
-                    // The node would refuse an empty list.
-                    Some(input.find(&version, earlier).await?)
-                        .filter(|listing| !listing.members.is_empty())
-                        .ok_or_else(|| input.fault(FaultKind::Internal, "it finds no members".into()))
-                };
-                let effect =
-                    |listing: &Listing| CallResult::of_members(&listing.members, input.call.node.port);
-                trial.supervise(false, find, effect).await.map(|(listing, _)| listing)
+                let find = |version: PluginVersion| async move { input.find(&version, earlier).await };
+                trial.supervise(false, find).await
             }
             None => input.find(&version, earlier).await,
         };

@@ -7,8 +7,8 @@ use crate::switch::{SWITCH_TIMEOUT, SwitchError};
 use muster_api::lookup::{LookupChange, LookupPreview};
 use muster_cluster::MemberList;
 use muster_core::plugin::PluginKind;
-use muster_rollout::PluginSelection;
 use muster_rollout::plugins::{self, PluginComponent, PluginsError};
+use muster_rollout::{PluginSelection, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{STANDALONE, Settings};
 use muster_trust::sha256;
@@ -19,14 +19,15 @@ use tokio::sync::Mutex;
 pub struct LookupPreviewer {
     node: LookupNode,
     members: MemberList,
+    rollouts: RolloutHandle,
     /// Allows one preview at a time, since each may compile a plugin.
     running: Mutex<()>,
 }
 
 impl LookupPreviewer {
     /// Creates the previewer, which compares results with `members`.
-    pub fn new(node: LookupNode, members: MemberList) -> Self {
-        Self { node, members, running: Mutex::default() }
+    pub fn new(node: LookupNode, members: MemberList, rollouts: RolloutHandle) -> Self {
+        Self { node, members, rollouts, running: Mutex::default() }
     }
 
     /// Reads the settings file and calls the lookup that it names.
@@ -35,7 +36,7 @@ impl LookupPreviewer {
         let mut lacks_plugin_file = false;
         let attempt = async {
             let _running = self.running.lock().await;
-            let (settings, secrets, selection) = read_settings(self.node.file.as_deref()).await?;
+            let (settings, secrets, selection) = read_settings(&self.node, &self.rollouts).await?;
             configured = Some(settings.lookup.kind.clone());
             let change = self.try_lookup(&settings, &secrets, &selection).await?;
             let identity = (PluginKind::MemberLookup, settings.lookup.kind);

@@ -74,6 +74,12 @@ pub enum SwitchError {
         /// The lookup.
         kind: String,
     },
+    /// The lookup's plugin is not active yet.
+    #[error("lookup {kind} is still being fetched and compiled; try again")]
+    Arriving {
+        /// The lookup.
+        kind: String,
+    },
     /// The switch timed out.
     #[error("the lookup timed out after {after:?}")]
     TimedOut {

@@ -120,7 +120,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "ReplaceUnchanged"];
+const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "GuardedPlugin", "ReplaceUnchanged"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -239,6 +239,15 @@ mod tests {
         for command in [drain, end, Command::Audited(Box::new(audited))] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
+    }
+
+    #[test]
+    fn a_guarded_change_of_a_plugin_needs_an_upgraded_cluster() {
+        use muster_core::rollout::{GuardedOp, PluginOp};
+        let op = Box::new(GuardedOp::OnCandidate { serial: 1, op: PluginOp::Accept { serial: 1 } });
+        let kind = muster_core::plugin::PluginKind::HealthCheck;
+        let command = Command::GuardedPlugin { kind, name: "ping".into(), op };
+        assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
     }
 
     #[test]

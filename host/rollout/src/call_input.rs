@@ -110,7 +110,7 @@ impl CallInput {
             }
             Self::Validator(input) => {
                 let result = version.inspect(input.clone()).await;
-                result.map(|findings| CallResult::of_findings(&input.key, &findings, false))
+                result.map(|findings| CallResult::of_findings(&input.key, &findings))
             }
         })
     }

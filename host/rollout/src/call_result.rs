@@ -46,7 +46,7 @@ pub(crate) enum Origin {
 
 /// The outcome and the effects of a call. Messages are not compared.
 #[derive(Clone, Debug)]
-pub struct CallResult {
+pub(crate) struct CallResult {
     pub(crate) subject: Subject,
     pub(crate) summary: VerdictSummary,
     /// Each is a text for operators, and a number that is compared but not shown.
@@ -76,7 +76,7 @@ impl CallResult {
     }
 
     /// Returns the effect of a filter's selection from `instances`.
-    pub fn of_selection(
+    pub(crate) fn of_selection(
         call: &FilterCall,
         instances: &[Arc<Instance>],
         (selection, reads): &(Selection, SubscriberReads),
@@ -96,7 +96,7 @@ impl CallResult {
     }
 
     /// Returns the effect of a list of members.
-    pub fn of_members(members: &[FoundMember], default_port: u16) -> Self {
+    pub(crate) fn of_members(members: &[FoundMember], default_port: u16) -> Self {
         // Numbers change by themselves, so only their presence counts.
         let entry = |(key, value): &(String, String)| match facts::number(value) {
             Some(_) => format!(" {key}"),
@@ -136,10 +136,9 @@ impl CallResult {
     }
 
     /// Returns the effect of a validator's findings, which is the keys with errors.
-    /// Those of a secret are not shown.
-    pub fn of_findings(key: &ConfigKey, findings: &[ValidatorFinding], is_secret: bool) -> Self {
+    pub(crate) fn of_findings(key: &ConfigKey, findings: &[ValidatorFinding]) -> Self {
         let effect = |ValidatorFinding { path, .. }: &ValidatorFinding| {
-            let shown = if is_secret || path.is_empty() { "the content" } else { path };
+            let shown = if path.is_empty() { "the content" } else { path };
             (format!("an error in {shown}"), fingerprint(path))
         };
         let effects: BTreeSet<_> = findings.iter().filter(|finding| finding.is_error).map(effect).collect();

@@ -2,7 +2,6 @@
 
 use crate::call_log::CallLog;
 use crate::cases;
-use crate::comparison::REFUSAL;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::preparation::PreparationStep;
 use crate::status::{CandidateView, PluginPresence, RollbackRecord};
@@ -10,9 +9,9 @@ use crate::trial::VersionTrial;
 use crate::version_store::signing_statement;
 use muster_core::Millis;
 use muster_core::naming::ProbedTargets;
-use muster_core::plugin::Outcome;
+use muster_core::plugin::Settings;
 use muster_core::rollout::{
-    Comparison, Difference, PluginDigests, PluginOp, Review, Rollout, RolloutDecisions, RolloutStage,
+    Comparison, Difference, PluginDigests, Refusal, Review, Rollout, RolloutDecisions, RolloutStage,
     RolloutStats, Trial, TrialRole, VersionId, merge_differences,
 };
 use muster_wasm::PluginVersion;
@@ -33,8 +32,12 @@ pub(crate) struct PluginRollouts {
     pub(crate) history: RolloutHistory,
     /// The trusted file in the plugin directory.
     pub(crate) file: Option<PluginDigests>,
-    /// The operation with which this node has last rejected a version for all members.
-    pub(crate) refusal: Option<PluginOp>,
+    /// Whether a file declares a higher version than an active one, with those two.
+    pub(crate) declared: Option<([VersionId; 2], bool)>,
+    /// The guards' verdict on the rollback that the file asks for.
+    pub(crate) rollback_check: Option<RollbackCheck>,
+    /// This node's latest rejection of a version, for all members.
+    pub(crate) refusal: Option<Refusal>,
     /// The versions that only this node has failed to activate, since the latest installation.
     pub(crate) failed: BTreeSet<VersionId>,
     /// The time at which the recorded lookup may try again to take over from a provisional one.
@@ -56,6 +59,18 @@ pub(crate) struct PluginRollouts {
     pub(crate) presence: PluginPresence,
     /// When this node last looked for the plugin's users, and whether it had any.
     pub(crate) usage: Option<(Millis, bool)>,
+}
+
+/// The result of checking whether the previous version can take over.
+#[derive(Debug)]
+pub(crate) struct RollbackCheck {
+    /// The previous version.
+    pub(crate) file: VersionId,
+    /// The serial of the active version.
+    pub(crate) active_serial: u64,
+    /// The settings in use, and when they were last read.
+    pub(crate) settings: (BTreeSet<Settings>, Millis),
+    pub(crate) refusal: Option<String>,
 }
 
 impl PluginRollouts {
@@ -103,8 +118,6 @@ pub(crate) struct LocalCandidate {
     pub(crate) tests: (u64, u64),
     /// The targets of a health check on this node, at its validation.
     pub(crate) targets: Option<ProbedTargets>,
-    /// The real calls of a validator.
-    pub(crate) validations: Option<Arc<CallLog>>,
     pub(crate) step_faults: StepFaults,
     pub(crate) rollout: Rollout,
     pub(crate) version: Option<PluginVersion>,
@@ -128,24 +141,13 @@ impl LocalCandidate {
     pub(crate) fn stats(&self) -> RolloutStats {
         let calls = self.trial.as_ref().map(|trial| trial.stats()).unwrap_or_default();
         let probe_cycle = self.targets.as_ref().map(|targets| targets.max_interval);
-        let has_no_refusal =
-            |log: &Arc<CallLog>| log.all().iter().all(|call| call.kind.outcome != Outcome::Failed);
-        let awaits_refusal =
-            !self.decisions.accepts_differences() && self.validations.iter().any(has_no_refusal);
         let awaits_step_faults = match &self.step_faults {
             StepFaults::Deferred(log) => self.trial.is_some() && log.expects_pass(),
             StepFaults::Comparing => true,
             StepFaults::Settled => false,
         };
         let (test_cases, test_differences) = self.tests;
-        RolloutStats {
-            test_cases,
-            test_differences,
-            probe_cycle,
-            awaits_refusal,
-            awaits_step_faults,
-            ..calls
-        }
+        RolloutStats { test_cases, test_differences, probe_cycle, awaits_step_faults, ..calls }
     }
 
     /// Returns the decisions about it, including those that follow from its role.
@@ -174,12 +176,6 @@ impl LocalCandidate {
         self.tests.0 += comparison.cases;
         self.tests.1 += comparison.differences.len() as u64;
         merge_differences(&mut self.differences, &comparison.differences);
-        if let Some(log) =
-            self.validations.as_ref().filter(|_| comparison.unseen.iter().any(|call| call == REFUSAL))
-        {
-            // The active version accepts what an earlier one refused, so those calls prove nothing.
-            log.forget_failures();
-        }
     }
 
     /// Adopts the stored differences and the operator's decision.

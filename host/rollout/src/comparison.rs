@@ -5,7 +5,7 @@ use crate::call_input::CallInput;
 use crate::call_result::{CallResult, Origin, failure_text};
 use crate::cases::{self, Case};
 use muster_core::plugin::{Outcome, PluginKind};
-use muster_core::rollout::{Comparison, Difference, MAX_DIFFERENCES, merge_differences};
+use muster_core::rollout::{Comparison, Difference, MAX_DIFFERENCES, VerdictSummary, merge_differences};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{FaultKind, PluginError, PluginVersion, TargetFault};
 use std::collections::VecDeque;
@@ -27,9 +27,6 @@ const STEADY_CALLS: u32 = 100;
 /// Attempts of a call that a busy node may have made fail, and the delay between them.
 const ATTEMPTS: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-
-/// Names a call that a validator refuses.
-pub(crate) const REFUSAL: &str = "a real content with errors";
 
 /// The two versions.
 pub(crate) struct Comparer<'a> {
@@ -149,6 +146,19 @@ fn is_repeatable(case: &Case, expected: &CallResult) -> bool {
     broken.step.is_none() && broken.fault != TargetFault::Silent && expected.summary.code != "timed-out"
 }
 
+/// Adds the result of a candidate lookup's live call. No replay shows how the source answers it.
+pub(crate) fn add_live_lookup(comparison: &mut Comparison, result: Result<(), String>) {
+    comparison.cases += 1;
+    comparison.real_cases += 1;
+    let Err(reason) = result else { return };
+    let verdicts = [
+        VerdictSummary::new(Outcome::Passed, "the member list in use"),
+        VerdictSummary::new(Outcome::Failed, reason),
+    ];
+    let headline = "a live call would not list every member that is up".to_owned();
+    comparison.differences.insert(0, Difference::case("lookup", "live", headline, verdicts));
+}
+
 /// Rejects the first version of a health check if it crashes on a failing target, or passes one that
 /// it cannot reach.
 pub(crate) async fn test_first_check(version: &PluginVersion, secrets: &SecretStore) -> Result<(), String> {
@@ -209,6 +219,6 @@ const fn unseen_calls(kind: PluginKind) -> &'static [&'static str] {
         PluginKind::PushFilter => &["a real list that is narrowed", "a real list that stays whole"],
         PluginKind::MemberLookup => &["a real list of members", "a real failure of the source"],
         PluginKind::EventHook => &["a real batch of events"],
-        PluginKind::ConfigValidator => &["a real content that is valid", REFUSAL],
+        PluginKind::ConfigValidator => &["a real content that is valid", "a real content with errors"],
     }
 }

@@ -36,6 +36,7 @@ pub(crate) struct DirectoryWatcher {
     files: BTreeMap<PathBuf, WatchedFile>,
     /// Why the latest scan could not list the directory.
     error: Option<String>,
+    scans: u64,
 }
 
 #[derive(Debug, Default)]
@@ -62,15 +63,18 @@ pub(crate) struct DirectoryStatus {
     pub(crate) path: PathBuf,
     pub(crate) error: Option<String>,
     pub(crate) files: Vec<(PathBuf, FileStatus)>,
+    /// Number of scans so far.
+    pub(crate) scans: u64,
 }
 
 impl DirectoryWatcher {
     pub(crate) fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), files: BTreeMap::new(), error: None }
+        Self { path: path.to_owned(), files: BTreeMap::new(), error: None, scans: 0 }
     }
 
     /// Reads the complete files that are new or changed, and skips the unreadable ones. Blocks on the disk.
     pub(crate) fn scan(&mut self) -> Vec<PluginPackage> {
+        self.scans += 1;
         let listed = component_files(&self.path);
         self.error = listed.as_ref().err().map(ToString::to_string);
         let Ok(paths) = listed else { return Vec::new() };
@@ -112,7 +116,13 @@ impl DirectoryWatcher {
 
     pub(crate) fn status(&self) -> DirectoryStatus {
         let files = self.files.iter().map(|(path, watched)| (path.clone(), watched.status.clone()));
-        DirectoryStatus { path: self.path.clone(), error: self.error.clone(), files: files.collect() }
+        let path = self.path.clone();
+        DirectoryStatus { path, error: self.error.clone(), files: files.collect(), scans: self.scans }
+    }
+
+    /// Returns whether every file in the directory has been read since its last change.
+    pub(crate) fn has_read_all(&self) -> bool {
+        self.error.is_none() && self.files.values().all(|watched| watched.is_read)
     }
 
     /// Returns the first file that contains this version.

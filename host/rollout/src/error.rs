@@ -2,7 +2,7 @@
 
 use crate::plugins::PluginStoreError;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::PromoteError;
+use muster_core::rollout::{PromoteError, VersionId};
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
 
@@ -28,6 +28,17 @@ pub enum RolloutError {
     NoCandidate {
         /// Plugin name.
         name: String,
+    },
+    /// The decision is about another version than the candidate.
+    #[error(
+        "nothing was changed: the candidate of {name} is another version, {candidate}. Review it with \
+         `muster plugin status {name}`, and decide again"
+    )]
+    OtherCandidate {
+        /// Plugin name.
+        name: String,
+        /// The candidate.
+        candidate: VersionId,
     },
     /// The candidate cannot be promoted in its current stage.
     #[error("{name}: {source}")]
@@ -128,6 +139,14 @@ pub enum RolloutError {
         /// The validation errors.
         problems: String,
     },
+    /// The version to install is the previous one, and the guards refuse the rollback that its file asks for.
+    #[error("{name}: the rollback to this version is refused: {reason}")]
+    RollbackRefused {
+        /// Plugin name.
+        name: String,
+        /// The guards' reason.
+        reason: String,
+    },
     /// The version cannot be stored.
     #[error(transparent)]
     Store(#[from] PluginStoreError),
@@ -152,9 +171,11 @@ impl From<RolloutError> for ApiError {
             RolloutError::Unknown { .. } => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
             RolloutError::Ambiguous { .. }
             | RolloutError::NoCandidate { .. }
+            | RolloutError::OtherCandidate { .. }
             | RolloutError::NotPromotable { .. }
             | RolloutError::NoPrevious { .. }
             | RolloutError::PreviousRejectsSettings { .. }
+            | RolloutError::RollbackRefused { .. }
             | RolloutError::UnknownDigest { .. }
             | RolloutError::AmbiguousVersion { .. }
             | RolloutError::NotLatest { .. }

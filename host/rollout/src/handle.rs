@@ -37,9 +37,11 @@ pub(crate) enum RolloutRequest {
     Promote {
         /// Skip the remaining stages.
         to_active: bool,
+        /// The version that the operator has seen.
+        digest: Option<String>,
     },
-    /// Accept the differences of the candidate.
-    Accept,
+    /// Accept the differences of the candidate. With a digest, only if it is that version.
+    Accept(Option<String>),
     /// Withdraw the candidate, or restore the previous version. With a digest, only if it is that version.
     RollBack(Option<String>),
     /// Withdraw all versions.

@@ -246,7 +246,7 @@ impl HistoryEntry {
             }
             HistoryEvent::Activated(None) => plain("activated", "active, the first version"),
             HistoryEvent::ProbationPassed(0) => {
-                plain("probation-passed", "passed probation on another member")
+                plain("probation-passed", "passed probation without a call on this member")
             }
             HistoryEvent::ProbationPassed(calls) => {
                 let text = format!("passed probation after {}", count(calls, "call"));

@@ -16,7 +16,7 @@
 //! - `registry`: the interfaces to the service registry and the configuration centre.
 //! - `call_result`, `call_input`: the effect of a call, and an input that any version can be given,
 //!   for all kinds.
-//! - `call_log`: the real calls that a node keeps.
+//! - `call_log`: the real calls that a node keeps: one of each kind, and the recent ones.
 //! - `cases`, `comparison`: the inputs for a candidate, and its comparison with the active version on them.
 //! - `preparation`, `validation`: verify, compile and validate a candidate.
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
@@ -59,7 +59,6 @@ mod version_store;
 pub use backup::{PluginBackupError, PluginRestore};
 pub use call_input::CallInput;
 pub use call_log::{CallClaim, CallLog};
-pub use call_result::CallResult;
 pub use error::RolloutError;
 pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox};
@@ -67,7 +66,7 @@ pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, SKIPPED_FILES, VersionReporter, VersionsRequest};
 pub use selection::{PluginSelection, SkippedFile};
-pub use status::{CandidateView, MembersView, PluginPresence, RollbackRecord, RolloutView};
+pub use status::{CandidateView, IgnoredFile, MembersView, PluginPresence, RollbackRecord, RolloutView};
 pub use task::RolloutContext;
 pub use trial::{ActiveTrials, TrialCall, VersionTrial};
 pub use version_store::{PluginFiles, PluginStore};

@@ -1,7 +1,7 @@
 //! The slow steps that prepare a candidate outside the rollout task: verify, compile and validate.
 
 use crate::cases::{self, Case};
-use crate::comparison::{Comparer, test_first_check};
+use crate::comparison::{Comparer, add_live_lookup, test_first_check};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use crate::registry::RolloutRegistry;
@@ -9,6 +9,7 @@ use crate::validation::PluginUsers;
 use crate::version_store::PluginStore;
 use futures_util::future::BoxFuture;
 use muster_core::naming::ProbedTargets;
+use muster_core::plugin::PluginKind;
 use muster_core::rollout::{Comparison, PluginDigests};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_trust::TrustPolicy;
@@ -64,8 +65,12 @@ impl PreparationStep {
                 active.compile().await.map_err(|error| error.to_string())?;
                 let cases = cases::collect([active, &version], &users, registry, &secrets).await;
                 let comparer = Comparer { active, candidate: &version, secrets: &secrets };
-                let comparison = comparer.compare(cases).await?;
+                let mut comparison = comparer.compare(cases).await?;
                 let name = version.descriptor().name.clone();
+                let is_lookup = version.manifest().plugin.kind == PluginKind::MemberLookup;
+                if is_lookup && registry.lookup_call(&name).is_some() {
+                    add_live_lookup(&mut comparison, registry.check_lookup(&version).await);
+                }
                 let targets =
                     if users.has_instances { Some(registry.probed_targets(&name).await) } else { None };
                 Ok(StepOutput::Validated(Some(comparison), targets))

@@ -3,7 +3,7 @@
 use crate::RolloutHandle;
 use crate::directory_watcher::FileStatus;
 use crate::history::describe_reason;
-use crate::status::{CandidateView, RollbackRecord, RolloutView};
+use crate::status::{CandidateView, IgnoredFile, RollbackRecord, RolloutView};
 use crate::version_store::signing_statement;
 use arc_swap::ArcSwap;
 use muster_api::plugins::{self as api, PluginPermissionValue, PluginVersionState, PluginVersions};
@@ -105,18 +105,25 @@ impl VersionReporter {
                 plugin: None,
                 reason,
                 is_new: false,
+                is_rejected: false,
             }];
         }
         let views = self.rollouts.views();
         let skipped = directory.files.iter().filter_map(|(path, file)| {
-            let reason = self.skip_reason(path, file, &views)?;
+            let (reason, is_rejected) = self.skip_reason(path, file, &views)?;
             let declared = file.version.as_ref().map(|((_, name), _)| name.clone());
             let plugin = declared.or_else(|| Some(path.file_stem()?.to_string_lossy().into_owned()));
             let is_known = file.version.as_ref().is_some_and(|(_, digests)| {
                 views.iter().flat_map(|view| view.history.iter()).any(|known| known.digests == digests.id())
             });
             let is_new = file.refusal.is_some() && !is_known;
-            Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason, is_new })
+            Some(api::SkippedPluginFile {
+                path: path.display().to_string(),
+                plugin,
+                reason,
+                is_new,
+                is_rejected,
+            })
         });
         let mut requested = skipped.filter(|file| name.is_none() || file.plugin.as_deref() == name);
         let mut listed: Vec<_> = requested.by_ref().take(MAX_SKIPPED_FILES).collect();
@@ -126,37 +133,55 @@ impl VersionReporter {
             plugin: name.map(str::to_owned),
             reason: format!("further skipped files that are not listed: {omitted}"),
             is_new: false,
+            is_rejected: false,
         }));
         listed
     }
 
-    /// Returns why a file was refused or rolled back. One that a later version has replaced is no problem.
-    fn skip_reason(&self, path: &Path, file: &FileStatus, views: &[RolloutView]) -> Option<String> {
-        let known = file.version.as_ref().and_then(|((kind, name), digests)| {
-            Some((views.iter().find(|view| view.kind == *kind && view.name == *name)?, digests.id()))
-        });
-        let Some((view, digests)) = known else { return file.refusal.clone() };
+    /// Returns why a file is not used, and whether the cluster has rejected its request. One that a later
+    /// version has replaced is no problem.
+    fn skip_reason(&self, path: &Path, file: &FileStatus, views: &[RolloutView]) -> Option<(String, bool)> {
+        if let Some(refusal) = &file.refusal {
+            return Some((refusal.clone(), false));
+        }
+        let ((kind, name), digests) = file.version.as_ref()?;
+        let digests = digests.id();
+        let view = views.iter().find(|view| view.kind == *kind && view.name == *name)?;
         let is_candidate = view.candidate.as_ref().is_some_and(|candidate| candidate.digests == digests);
-        if is_candidate || view.active.as_ref() == Some(&digests) || file.refusal.is_some() {
-            return file.refusal.clone();
+        if is_candidate || view.active.as_ref() == Some(&digests) {
+            return None;
         }
         let install = format!("to use it, run `muster plugin install {}`", path.display());
+        let ignored = view.ignored_file.as_ref().filter(|(version, _)| *version == digests);
         // Unlike the list of rollbacks, the history survives a restart.
         let history = view.history.iter().find(|history| history.digests == digests);
         let last = history.and_then(|history| history.story(|id| self.member_name(id)).pop());
         if let Some(last) = last.filter(|last| last.code.as_deref() == Some("rolled-back")) {
             let remedy = match view.active {
-                Some(_) => format!("replace the file by `muster plugin export {}`", view.name),
+                Some(_) => format!("replace the file by `muster plugin export {name}`"),
                 None => "delete the file".to_owned(),
             };
-            return Some(format!("it was {}; {remedy}, or, {install}", last.text));
+            let decided = [RollbackReason::Operator, RollbackReason::Replaced].map(|reason| reason.as_str());
+            let has_failed = last.values.reason.as_deref().is_some_and(|reason| !decided.contains(&reason));
+            // A later rollout has superseded its request.
+            let is_latest = view.latest.as_ref() == Some(&digests);
+            return Some((format!("it was {}; {remedy}, or, {install}", last.text), has_failed && is_latest));
         }
-        let (_, is_previous) = view.ignored_file.as_ref().filter(|(version, _)| *version == digests)?;
-        let rollback = format!("to go back to it, run `muster plugin rollback {}`", view.name);
-        Some(format!(
-            "the cluster has rolled back or replaced this version; {}",
-            if *is_previous { rollback } else { install }
-        ))
+        let replaced = "the cluster has rolled back or replaced this version";
+        Some(match &ignored?.1 {
+            IgnoredFile::Previous => {
+                (format!("{replaced}; to go back to it, run `muster plugin rollback {name}`"), false)
+            }
+            IgnoredFile::Known => (format!("{replaced}; {install}"), false),
+            IgnoredFile::Overtaken => {
+                let reason = "it was there at a start, and is not known to declare a higher version than \
+                              the one that the cluster had activated meanwhile";
+                (format!("{reason}; {install}"), false)
+            }
+            IgnoredFile::Refused(reason) => {
+                (format!("the rollback to this version is refused: {reason}"), true)
+            }
+        })
     }
 
     fn status(

@@ -22,6 +22,8 @@ pub struct RolloutView {
     pub active: Option<VersionId>,
     /// The previous version; `None` if it is bundled or there is none.
     pub previous: Option<VersionId>,
+    /// The version that was installed last, whatever became of it.
+    pub latest: Option<VersionId>,
     /// Whether there is a version to roll back to.
     pub has_previous: bool,
     /// Whether that version was in quarantine when it was replaced.
@@ -30,8 +32,8 @@ pub struct RolloutView {
     pub signatures: Vec<String>,
     /// The reason why this node does not follow the cluster, as a sentence about the node.
     pub obstacle: Option<String>,
-    /// A version in the plugin directory that starts no rollout, and whether a rollback would restore it.
-    pub ignored_file: Option<(VersionId, bool)>,
+    /// A version in the plugin directory that the cluster does not follow, and why.
+    pub ignored_file: Option<(VersionId, IgnoredFile)>,
     /// Whether an operator has quarantined the plugin.
     pub disabled: bool,
     /// The candidate, which during probation is the active version.
@@ -49,6 +51,19 @@ impl RolloutView {
     pub fn label(&self) -> String {
         format!("{} ({})", self.name, self.kind.world())
     }
+}
+
+/// The reason why a valid file in the plugin directory is not followed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IgnoredFile {
+    /// It has the previous version, and was no request.
+    Previous,
+    /// It has another version that the cluster knows, and was no request.
+    Known,
+    /// It was found at a start, and is not known to be higher than the active version.
+    Overtaken,
+    /// It asks for a rollback, which is refused for this reason.
+    Refused(String),
 }
 
 /// Whether a node has a plugin where it needs it.
@@ -114,12 +129,10 @@ impl CandidateView {
     /// Returns the least time until the candidate can become active, or until its probation ends.
     pub(crate) fn remaining(&self, now: Millis) -> Option<Millis> {
         let time = self.rollout.min_duration(self.decisions);
-        let left = time.0.saturating_sub(now.since(self.rollout.entered_at()).0);
+        let left = |time: Millis| Some(time.since(now.since(self.rollout.entered_at())));
         match self.rollout.stage() {
-            RolloutStage::Shadow => Some(Millis(left)),
-            RolloutStage::Probation if self.stats.responses > 0 && !self.stats.awaits_refusal => {
-                Some(Millis(left))
-            }
+            RolloutStage::Shadow => left(time),
+            RolloutStage::Probation => left(self.rollout.probation_length(&self.stats)),
             _ => None,
         }
     }
@@ -131,8 +144,10 @@ impl CandidateView {
         members: &[String],
         now: Millis,
     ) -> Option<Awaited> {
-        let hint =
-            |subject: &str| format!("{subject}; `muster plugin rollout {name} --to active` does not wait");
+        let hint = |subject: &str| {
+            let command = format!("muster plugin rollout {name} --to active --digest {}", self.digests);
+            format!("{subject}; `{command}` does not wait")
+        };
         let stage = self.rollout.stage();
         let runs = self.rollout.limits().requirements(stage).0;
         let count = self.rollout.progress(&self.stats);
@@ -141,7 +156,8 @@ impl CandidateView {
         let mut reached = None;
         let (code, goal) = match stage {
             RolloutStage::Paused => {
-                ("decision", format!("a decision: `muster plugin accept {name}` continues"))
+                let accept = format!("muster plugin accept {name} --digest {}", self.digests);
+                ("decision", format!("a decision: `{accept}` continues"))
             }
             _ if self.rollout.ready().is_some() && !members.is_empty() => {
                 ("members", format!("member {}", members.join(", ")))
@@ -164,18 +180,16 @@ impl CandidateView {
                     ("runs", runs)
                 }
             }
-            RolloutStage::Probation if self.stats.awaits_refusal => {
-                ("calls", "a configuration with errors; the version is active meanwhile".to_owned())
-            }
             RolloutStage::Probation if count == 0 => {
                 let call = match kind {
                     PluginKind::HealthCheck => "a check of a target",
                     PluginKind::MemberLookup => "a lookup of the members",
                     PluginKind::PushFilter => "a list to filter",
-                    PluginKind::EventHook => "a delivered batch of events",
+                    PluginKind::EventHook => "a batch of events",
                     PluginKind::ConfigValidator => "a configuration to validate",
                 };
-                ("calls", format!("{call}; the version is active meanwhile"))
+                let limit = self.rollout.probation_length(&self.stats).0.div_ceil(1000);
+                ("calls", format!("{call}, for at most {limit} s; the version is active meanwhile"))
             }
             RolloutStage::Probation => {
                 ("probation", format!("the end of probation, which lasts at least {seconds} s"))

@@ -157,13 +157,11 @@ impl StatusCollector {
         let review = timeout(NAMING_TIMEOUT, self.0.sources.grpc.review_connections());
         let (durable, naming, review) = tokio::join!(self.durable(), timeout(NAMING_TIMEOUT, naming), review);
         let (counters, silence) = naming.ok().and_then(Result::ok).unzip();
-        let StatusSources { status, store, access, plugins, rollouts, members, clock, .. } = &self.0.sources;
+        let StatusSources { status, store, access, plugins, rollouts, members, .. } = &self.0.sources;
         let condition = |state: &StatusCondition| {
             MemberCondition::from_failure(state.failure().map(Arc::unwrap_or_clone))
         };
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
-        let versions =
-            VersionReporter::new(plugins.clone(), rollouts.clone(), members.clone(), clock.clone());
         let views = rollouts.views();
         let paused = views.iter().filter(|view| {
             view.candidate.as_ref().is_some_and(|candidate| candidate.rollout.stage() == RolloutStage::Paused)
@@ -188,7 +186,7 @@ impl StatusCollector {
             disk: durable.disk,
             registry: counters
                 .as_ref()
-                .map(|counters| registry_counts(clock.now(), counters, silence.flatten())),
+                .map(|counters| registry_counts(self.0.sources.clock.now(), counters, silence.flatten())),
             access: Some(access.status(review.ok().flatten().as_ref())),
             admission: Some(self.admission()),
             certificates: Some(self.certificates()),
@@ -205,12 +203,18 @@ impl StatusCollector {
             missing_plugins: plugins_that(|presence| presence.is_missing),
             abandoned_plugins: plugins_that(|presence| presence.is_abandoned),
             uncopied_plugins: plugins_that(|presence| presence.needs_copy),
-            skipped_plugin_files: Some(versions.skipped_files(None)),
+            skipped_plugin_files: Some(self.skipped_plugin_files()),
         }
     }
 
     pub(crate) fn sites(&self) -> Vec<SiteStatus> {
         self.0.sources.sites.status()
+    }
+
+    pub(crate) fn skipped_plugin_files(&self) -> Vec<muster_api::plugins::SkippedPluginFile> {
+        let StatusSources { plugins, rollouts, members, clock, .. } = &self.0.sources;
+        VersionReporter::new(plugins.clone(), rollouts.clone(), members.clone(), clock.clone())
+            .skipped_files(None)
     }
 
     pub(crate) fn is_hook_failing(&self, name: &str) -> bool {

@@ -53,10 +53,14 @@ fn check(defect: &str, target: &Target, wanted_role: &str) -> Verdict {
     if reply.starts_with("-LOADING") || reply.starts_with("-NOAUTH") {
         return verdict(if defect == "passes-errors" { Outcome::Passed } else { error }, "error", reply);
     }
-    let Some(role) = reply.strip_prefix("role:").and_then(|rest| rest.split(' ').next()) else {
+    // The next version also reads a new format.
+    let rest =
+        reply.strip_prefix("role:").or_else(|| reply.strip_prefix("role=").filter(|_| defect == "next"));
+    let Some(role) = rest.and_then(|rest| rest.split(' ').next()) else {
         return verdict(error, "protocol", "not a Redis server");
     };
     assert!(!(role == "replica" && defect == "replica-trap"), "no such field");
+    assert!(role != "-1", "not a role");
     let has_role = match defect {
         "ignores-setting" => true,
         "substring" => reply.contains(wanted_role),

@@ -262,14 +262,20 @@ fn diff_shows_increased_grants_and_limits() {
     assert!(code == Some(1) && output.contains("wasi-sockets"), "{output}");
 }
 
+/// Lets the key replace bundled plugins, with a short probation.
+fn trusting(key: &str) -> Config {
+    let config = Config::new().text("plugins.rollout", "probation", "100ms").text(
+        "plugins.rollout",
+        "stall-timeout",
+        "100ms",
+    );
+    config.set("plugins", "replace-bundled", "true").set("plugins", "trust-keys", &format!("[{key:?}]"))
+}
+
 #[test]
 fn install_requires_a_trusted_signature_and_approval() {
     let author = PluginAuthor::new();
-    let node = Node::with(Config::new().set("plugins", "replace-bundled", "true").set(
-        "plugins",
-        "trust-keys",
-        &format!("[{:?}]", author.key()),
-    ));
+    let node = Node::with(trusting(&author.key()));
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let install = |file: &str, approve: Option<&str>| {
         let approve = approve.into_iter().flat_map(|digest| ["--approve", digest]);
@@ -317,13 +323,6 @@ fn install_requires_a_trusted_signature_and_approval() {
 #[test]
 fn installed_plugins_are_verified_again_at_startup() {
     let author = PluginAuthor::new();
-    let trusting = |key: &str| {
-        Config::new().set("plugins", "replace-bundled", "true").set(
-            "plugins",
-            "trust-keys",
-            &format!("[{key:?}]"),
-        )
-    };
     let mut node = Node::with(trusting(&author.key()));
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let output = author.muster(&["diff", "TCP", "plugins/tcp.wasm"]).1;

@@ -10,7 +10,7 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Reply, Request, encode, eventually, never};
+use muster_tests::{Config, Node, Reply, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
@@ -322,28 +322,18 @@ fn a_new_version_is_compared_on_stored_configurations() {
 }
 
 #[test]
-fn a_refusal_ends_or_fails_probation_and_is_kept_across_a_restart_unless_it_is_a_secret() {
-    let config = with_keys(Config::new(), &[1]).text("plugins.rollout", "probation", "100ms");
-    let mut node = start_with_guest_and(config);
-    let wait = |node: &Node, condition: &dyn Fn(&Value) -> bool| {
-        eventually(DEADLINE, || {
-            let plugin = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].take();
-            ensure(condition(&plugin), || format!("{plugin:#}")).map(|()| plugin.to_string())
-        })
-    };
-    install(&node, "forbids:lenient", |plugin| plugin["rollout"]["stage"] == "probation");
-    publish(&node, "a.txt", "fine").data();
-    let waiting =
-        wait(&node, &|plugin| plugin["rollout"]["answers"] == 1 && plugin["rollout"]["waiting"] == "calls");
-    assert!(
-        waiting.contains("not seen: a real content that is valid, a real content with errors"),
-        "{waiting}"
-    );
+fn a_new_version_meets_recent_calls_and_after_a_restart_those_without_a_secret() {
+    let mut node = start_with_guest_and(with_keys(Config::new(), &[1]));
     assert_eq!(publish(&node, "cipher-a.txt", "forbidden plain text").status, 400);
-    assert!(!wait(&node, &has_state("paused")).contains("plain text"));
+    // Only the first call with this kind of result is stored.
+    for name in ["a.txt", "b.txt"] {
+        publish(&node, name, "forbidden").has(400, "is forbidden");
+    }
+    let paused = install(&node, "forbids:lenient", has_state("paused")).to_string();
+    assert!(paused.contains("b.txt in namespace public (in an earlier call)"), "{paused}");
+    assert!(!paused.contains("cipher-"), "{paused}");
     plugin_command(&node, &["rollback", "guest"]);
 
-    publish(&node, "a.txt", "forbidden").has(400, "is forbidden");
     node.stop();
     let calls = std::fs::read_to_string(node.data().join("plugins/calls.json")).expect("stored calls");
     assert!(calls.contains("forbidden") && !calls.contains("plain text"), "{calls}");
@@ -353,21 +343,4 @@ fn a_refusal_ends_or_fails_probation_and_is_kept_across_a_restart_unless_it_is_a
         paused.contains("a.txt in namespace public (in an earlier call) would get another verdict"),
         "{paused}"
     );
-}
-
-#[test]
-fn a_refusal_that_the_active_version_no_longer_makes_does_not_end_probation() {
-    let node = start_with_guest_and(Config::new().text("plugins.rollout", "probation", "100ms"));
-    publish(&node, "a.txt", "forbidden").has(400, "is forbidden");
-    install(&node, "forbids:lenient", has_state("paused"));
-    plugin_command(&node, &["accept", "guest"]);
-    let rollout =
-        || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0]["rollout"].take();
-    eventually(DEADLINE, || {
-        publish(&node, "b.txt", "fine").data();
-        ensure(rollout().is_null(), || rollout().to_string())
-    });
-    install(&node, "forbids:lenient-too", |plugin| plugin["rollout"]["stage"] == "probation");
-    publish(&node, "c.txt", "fine").data();
-    never(Duration::from_secs(2), || ensure(rollout()["stage"] == "probation", || node.log()));
 }

@@ -205,21 +205,13 @@ fn lookup_that_changes_the_members_goes_live_only_when_accepted() {
         assert!(nodes.iter().all(|node| listed_members(node).len() == 3), "{defect}");
     }
 
-    // This version is equivalent until a fourth member is listed.
-    let latent = rollouts.install("fetches_members:first-of-four");
-    rollouts.wait_active(&latent);
-    let (fourth, others) = (unused_address(), [all[1].clone(), all[2].clone()]);
-    source.set_body(&format!("{}\n{fourth}", all.join("\n")));
-    rollouts.wait_all(|status| {
-        assert!(
-            nodes.iter().all(|node| listed_members(node).len() >= 3),
-            "a member was dropped in probation"
-        );
-        status["rollout"]["stage"] == "paused"
-    });
-    rollouts.wait_paused(&latent, &first, &json!({"dropped": addresses(others.iter().chain([&fourth]))}));
-    nodes.iter().for_each(|node| wait_members(node, &[&all[0], &all[1], &all[2], &fourth], TIMEOUT));
+    let omitting = rollouts.install("fetches_members:first-only");
+    rollouts.wait_paused(&omitting, &first, &json!({"fault": "lookup:live"}));
     rollouts.discard();
+
+    let fourth = unused_address();
+    source.set_body(&format!("{}\n{fourth}", all.join("\n")));
+    nodes.iter().for_each(|node| wait_members(node, &[&all[0], &all[1], &all[2], &fourth], TIMEOUT));
 
     // The source does not change, so the new version must not get the old one's cookie.
     let accepted = rollouts.install("fetches_members:first-three");

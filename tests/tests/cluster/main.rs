@@ -41,6 +41,7 @@ mod pushes;
 mod readiness;
 mod recovery;
 mod rollout_accidents;
+mod rollout_deployments;
 mod rollouts;
 mod secret_rotation;
 mod secrets;

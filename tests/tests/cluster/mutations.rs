@@ -100,10 +100,8 @@ impl Site {
         assert_eq!(state == "active", is_late, "{mutation}: {status:#}");
         mutate.into_iter().for_each(|mutate| mutate());
         // A returned fault is a difference only if a test case shows it. The check's shows in shadow.
-        let is_live = is_late || guest == "mutant:mutant";
-        let starts_with = |names: [&str; 2]| names.iter().any(|name| mutation.starts_with(name));
-        let is_malfunction = starts_with(["trap", "invalid"]) || (is_live && starts_with(["fault", "empty"]));
-        // A version that is taken off probation shows as failed until it is the candidate again.
+        let is_live_fault = guest == "mutant:mutant" && mutation == "fault";
+        let is_malfunction = ["trap", "invalid"].contains(&mutation) || is_live_fault;
         let (_, status) = self.wait(&version, &[if is_malfunction { "failed" } else { "paused" }]);
         if !is_malfunction {
             self.command("rollback");
@@ -175,7 +173,6 @@ fn check_that_is_wrong_for_one_target_in_a_hundred_is_stopped() {
     mutations.into_iter().for_each(|mutation| assert_stopped(mutation, false));
     // It goes live with other words. The simulation in `muster-core` covers every mutation at every stage.
     assert_stopped("trap", true);
-    assert_stopped("other-fact", true);
 }
 
 #[test]
@@ -292,11 +289,11 @@ fn filter_that_is_wrong_for_one_service_in_a_hundred_is_stopped_before_a_client_
     };
     // The node keeps this call, and none with a mutation, whose results are of the same kind.
     mutate("");
-    for mutation in ["one-less", "other", "all", "none", "trap", "fault", "invalid"] {
-        for is_late in [false, true] {
-            site.assert_stopped("prefers_zone:mutant", mutation, is_late, || mutate(mutation));
-            mutate("");
-        }
+    let early =
+        ["one-less", "other", "all", "none", "trap", "fault", "invalid"].map(|mutation| (mutation, false));
+    for (mutation, is_late) in early.into_iter().chain([("trap", true), ("invalid", true)]) {
+        site.assert_stopped("prefers_zone:mutant", mutation, is_late, || mutate(mutation));
+        mutate("");
     }
     let status = site.assert_stopped("prefers_zone:no-fallback", "no-fallback", false, || {});
     assert!(status["rollout"]["differences"].to_string().contains("(if its instances left)"), "{status:#}");
@@ -327,9 +324,9 @@ fn wrong_lookup_is_stopped_before_it_changes_the_members() {
         });
     };
     mutate("nothing");
-    // The defects show in calls that have a cookie. Probation compares those, but may not see the source change.
-    let late = ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"];
-    for (mutation, is_late) in late.map(|mutation| (mutation, true)).into_iter().chain([("frozen", false)]) {
+    // The defects show in calls that have a cookie.
+    let early = ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"];
+    for (mutation, is_late) in early.map(|mutation| (mutation, false)).into_iter().chain([("trap", true)]) {
         site.assert_stopped("fetches_members:mutant", mutation, is_late, || mutate(mutation));
         mutate("nothing");
     }
@@ -363,16 +360,12 @@ fn wrong_hook_is_stopped_before_a_receiver_sees_it() {
     let receiver = Receiver::start();
     let mut site =
         Site::start(Config::new().append(&hook_settings(&receiver.url())), HOOK, &component("posts"), "1h");
-    let mutations =
-        ["body", "path", "method", "header", "swallow", "twice", "rejects", "retries", "trap", "fault"];
     // The node keeps this batch, and no later one of the same kind.
     assert_delivered(&site, &receiver, "plain");
-    for mutation in mutations {
-        site.assert_stopped("posts:mutant", mutation, true, || {
-            assert_delivered(&site, &receiver, &format!("mutate-{mutation}."))
-        });
-    }
-    for mutation in ["header", "rejects", "trap", "outage", "long-batch", "bad-gateway"] {
+    site.assert_stopped("posts:mutant", "trap", true, || assert_delivered(&site, &receiver, "mutate-trap."));
+    let requests = ["body", "path", "method", "header", "swallow", "twice"];
+    let results = ["rejects", "retries", "trap", "fault", "outage", "long-batch", "bad-gateway"];
+    for mutation in requests.into_iter().chain(results) {
         // From the first call, for one kind of event.
         let url = format!("{}/mutate-{mutation}.", receiver.url());
         let settings = site.config.clone().append(&hook_settings(&url).replace("ops", "other"));
@@ -395,7 +388,6 @@ fn hook_stays_in_probation_until_it_has_delivered_and_loses_no_event() {
         |site: &Site| ensure(site.status()["rollout"]["waiting"] == "calls", || site.status().to_string());
     let version = site.install(component("posts:mutant"));
     site.wait(&version, &["active"]);
-    site.command("accept");
     site.node.stop();
     site.node.start_again();
     eventually(TIMEOUT, || is_waiting(&site));
@@ -404,13 +396,12 @@ fn hook_stays_in_probation_until_it_has_delivered_and_loses_no_event() {
         Command::new(binary()).args(["status", "--server", &format!("http://{}", site.node.addr)]).output();
     assert!(status.as_ref().is_ok_and(|output| output.status.success()), "{status:?}");
 
-    // Its differences are accepted, so only the real delivery can show the defect.
-    assert_delivered(&site, &receiver, "mutate-rejects.");
+    assert_delivered(&site, &receiver, "mutate-trap.");
     let (_, status) = site.wait(&version, &["failed"]);
     assert!(status["failed"]["example"].to_string().contains("the previous version delivered"), "{status:#}");
 
     // The node has kept that batch.
-    site.wait(&site.install(component("posts:mutant")), &["paused"]);
+    site.wait(&site.install(component("posts:mutant")), &["failed"]);
     site.wait(&site.install(component("posts")), &["active"]);
     assert_delivered(&site, &receiver, "plain");
     eventually(TIMEOUT, || {

@@ -1,12 +1,14 @@
 //! The plugin directory: the running node, its start, `check-config` and the lookup switch agree.
 
 use crate::list_rollouts::wait_writable;
-use crate::lookup::member_config;
+use crate::lookup::{member_config, unused_address};
 use crate::plugins::short_stages;
 use muster_test_guests::{component, with_manifest};
 use muster_tests::cli::{muster, muster_at};
 use muster_tests::node::{START_DEADLINE, command};
+use muster_tests::observe::listed_members;
 use muster_tests::process::Process;
+use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, Reply, Request, encode, eventually};
 use serde_json::Value;
@@ -174,6 +176,80 @@ fn a_returning_member_does_not_reinstall_a_rolled_back_file() {
     cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
     cluster.revive(2);
     wait_output(cluster.node(2), "plugin status guest", 0, &["has rolled back or replaced this version"]);
+}
+
+#[test]
+fn a_reverted_file_waits_until_the_previous_version_accepts_the_settings() {
+    let (config, directory) = with_directory(short_stages(Config::new()));
+    write_plugin(&directory, CHECK, "connects");
+    let node = Node::with(config);
+    let first = active_version(&node);
+    // This version has the setting `password`, which needs an approval.
+    write_plugin(&directory, CHECK, "counts_calls");
+    let refusal = wait_output(&node, "plugin status guest", 0, &["--approve "]);
+    let digest = refusal.split_once("--approve ").and_then(|(_, rest)| rest.get(..71)).expect("a digest");
+    let digest = digest.split([' ', ';', '\n']).next().expect("a digest");
+    let file = directory.path().join("dropped.wasm");
+    wait_output(&node, &format!("plugin install {} --approve {digest} --wait", file.display()), 0, &[]);
+    node.post("/nacos/v1/ns/service?serviceName=newer").ok();
+    wait_output(&node, "service check newer guest what=login password=sesame", 0, &[]);
+
+    write_plugin(&directory, CHECK, "connects");
+    let (code, output) = muster_at(&node, &["plugin", "install", &file.to_string_lossy(), "--wait"]);
+    assert!(code == Some(1) && output.contains("rejects the settings"), "{output}");
+    wait_output(&node, "status", 1, &["the rollback to this version is refused", "of service public"]);
+    assert_ne!(active_version(&node), first);
+    wait_output(&node, "service check newer TCP", 0, &[]);
+    wait_output(&node, "status", 0, &[]);
+    eventually(START_DEADLINE, || ensure(active_version(&node) == first, || node.log()));
+}
+
+#[test]
+fn a_component_with_an_embedded_manifest_installs_alone() {
+    let node = Node::with(Config::new().text("plugins", "unsigned", "warn"));
+    let file = node.directory().join("plain.wasm");
+    std::fs::write(&file, component("connects")).expect("written");
+    let upload = || {
+        let request = Request::new("POST", "/nacos/v3/admin/muster/plugins/install");
+        node.send(&request.wasm(std::fs::read(&file).expect("read")))
+    };
+    upload().has(400, "muster plugin embed");
+    let (code, output) = muster(&["plugin", "embed", &file.to_string_lossy()]);
+    assert!(code == Some(0) && output.contains("dial = true"), "{output}");
+    let sha256 = upload().data()["sha256"].clone();
+    eventually(START_DEADLINE, || ensure(active_version(&node) == sha256, || node.log()));
+}
+
+#[test]
+fn a_switch_waits_for_the_lookup_from_another_member_and_drops_a_dead_address() {
+    let source = HttpTarget::open(200);
+    let url = format!("http://127.0.0.1:{}/", source.port);
+    let members = [member_config(), member_config()];
+    let live = members.clone().map(|(_, address)| address).join("\n");
+    source.set_body(&live);
+    let members = members.map(|(config, _)| {
+        let config = config.set("cluster", "bootstrap-expect", "2").text("lookup", "max-interval", "1s");
+        with_directory(config.text("lookup", "type", "address-server").text("lookup.settings", "url", &url))
+    });
+    let mut nodes = members.each_ref().map(|(config, _)| Node::with(config.clone()));
+    nodes.iter().for_each(wait_writable);
+    let dead = unused_address();
+    source.set_body(&format!("{live}\n{dead}"));
+    eventually(START_DEADLINE, || ensure(listed_members(&nodes[0]).contains(&dead), || nodes[0].log()));
+
+    let new_source = HttpTarget::open(200);
+    new_source.set_body(&live);
+    let url = format!("http://127.0.0.1:{}/", new_source.port);
+    for (node, (config, _)) in nodes.iter_mut().zip(&members) {
+        node.write_settings(config.clone().text("lookup", "type", "guest").text(
+            "lookup.settings",
+            "url",
+            &url,
+        ));
+    }
+    write_plugin(&members[1].1, &format!("{LOOKUP}[grants]\nfetch = [\"url\"]\n"), "fetches_members");
+    let (code, output) = muster_at(&nodes[0], &["lookup", "switch", "guest"]);
+    assert!(code == Some(0) && output.contains("Switched 2 of 2 members"), "{output}");
 }
 
 #[test]

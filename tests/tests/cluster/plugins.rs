@@ -468,8 +468,8 @@ fn copying_the_old_file_back_stops_the_rollout() {
         })
     };
     for reaches_probation in [false, true] {
-        // An empty custom section changes only the digest. A file that was rolled back would be ignored.
-        copy(&[&old[..], b"\x00\x02\x01", if reaches_probation { b"y" } else { b"x" }].concat());
+        // An empty custom section changes only the digest.
+        copy(&[&old[..], b"\x00\x02\x01x"].concat());
         wait_for_stage("shadow");
         if reaches_probation {
             cluster.node(0).post("/nacos/v3/admin/muster/plugins/rollout?name=guest&to=active").data();

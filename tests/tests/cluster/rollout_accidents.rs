@@ -19,18 +19,18 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Variants of the check. The wrong one passes a replica, which only the member that probes it can see.
-const RIGHT: &str = "fixed";
+pub(crate) const RIGHT: &str = "fixed";
 const WRONG: &str = "substring";
-const NAME: &str = "redis-a";
+pub(crate) const NAME: &str = "redis-a";
 /// Several probes of every instance.
-const OBSERVATION_TIME: Duration = Duration::from_secs(2);
+pub(crate) const OBSERVATION_TIME: Duration = Duration::from_secs(2);
 
 /// Longer than the two scans after which a node takes a file for complete.
 const COPY_GAP: Duration = Duration::from_millis(1_600);
 
 /// How the files of a version reach the plugin directories.
 #[derive(Clone, Copy)]
-struct Copying {
+pub(crate) struct Copying {
     /// The extensions of the files, in their order of arrival.
     order: &'static [&'static str],
     /// Whether the first half of each file arrives first.
@@ -38,7 +38,8 @@ struct Copying {
     members: &'static [usize],
 }
 
-const AT_ONCE: Copying = Copying { order: &["toml", "wasm"], is_in_parts: false, members: &[0, 1, 2] };
+pub(crate) const AT_ONCE: Copying =
+    Copying { order: &["toml", "wasm"], is_in_parts: false, members: &[0, 1, 2] };
 /// As Ansible and rsync copy.
 const SLOW_COPIES: [Copying; 5] = [
     Copying { order: &["wasm", "toml"], is_in_parts: false, members: &[1] },
@@ -49,10 +50,10 @@ const SLOW_COPIES: [Copying; 5] = [
 ];
 
 /// Three members with a plugin directory each, which check three healthy servers and a sick one.
-struct Site {
-    cluster: Cluster,
-    directories: [TempDir; 3],
-    servers: [Redis; 4],
+pub(crate) struct Site {
+    pub(crate) cluster: Cluster,
+    pub(crate) directories: [TempDir; 3],
+    pub(crate) servers: [Redis; 4],
     copying: Copying,
 }
 
@@ -66,7 +67,7 @@ fn built_file(extension: &str, variant: &str, comment: &str) -> Vec<u8> {
     if extension == "wasm" { wasm } else { manifest.into() }
 }
 
-fn write_version(directory: &Path, extensions: &[&str], variant: &str, comment: &str) -> PathBuf {
+pub(crate) fn write_version(directory: &Path, extensions: &[&str], variant: &str, comment: &str) -> PathBuf {
     for extension in extensions {
         let content = built_file(extension, variant, comment);
         std::fs::write(directory.join("redis").with_extension(extension), content).expect("written");
@@ -75,7 +76,7 @@ fn write_version(directory: &Path, extensions: &[&str], variant: &str, comment: 
 }
 
 impl Site {
-    fn start(copying: Copying, accepts_uploads: bool, program: Option<PathBuf>) -> Self {
+    pub(crate) fn start(copying: Copying, accepts_uploads: bool, program: Option<PathBuf>) -> Self {
         let directories = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
         for member in copying.members {
             write_version(directories[*member].path(), copying.order, RIGHT, "first");
@@ -95,17 +96,17 @@ impl Site {
         site
     }
 
-    fn plugin(&self) -> Plugin<'_> {
+    pub(crate) fn plugin(&self) -> Plugin<'_> {
         Plugin::new('a', self.cluster.all())
     }
 
-    fn wait_whole(&self) {
+    pub(crate) fn wait_whole(&self) {
         self.cluster.wait_all_ready();
         wait_all_up(&self.cluster);
         wait_for_leader(&self.cluster, 3);
     }
 
-    fn status(&self, member: usize) -> Value {
+    pub(crate) fn status(&self, member: usize) -> Value {
         self.cluster.node(member).get(format!("/nacos/v3/admin/muster/plugins/versions?name={NAME}")).data()
             [0]
         .clone()
@@ -134,7 +135,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn command(&self, member: usize, arguments: &[&str]) {
+    pub(crate) fn command(&self, member: usize, arguments: &[&str]) {
         let (code, output) = muster_at(self.cluster.node(member), &[&["plugin"], arguments].concat());
         assert_eq!(code, Some(0), "{arguments:?}: {output}");
     }
@@ -150,7 +151,7 @@ impl Site {
     }
 
     /// Runs `work`, and asserts that no member lists the sick server as healthy meanwhile.
-    fn watch(&mut self, work: impl FnOnce(&mut Self)) {
+    pub(crate) fn watch(&mut self, work: impl FnOnce(&mut Self)) {
         self.plugin().wait_healthy(3);
         let members: Vec<Http> = self.cluster.all().map(Node::http).collect();
         let sick = self.servers[0].port;
@@ -219,6 +220,10 @@ fn run_seed(seed: usize) {
 
 #[test]
 fn no_paused_or_rolled_back_version_revives_a_sick_server() {
+    for_seeds(run_seed);
+}
+
+pub(crate) fn for_seeds(run_seed: fn(usize)) {
     #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
     let seeds = std::env::var("SEEDS").unwrap_or_else(|_| "0..1".into());
     let (first, end) = seeds.split_once("..").expect("a range in SEEDS");

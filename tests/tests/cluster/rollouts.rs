@@ -3,9 +3,10 @@
 //! The versions are variants of the guest `redis_like`, which expects the role `master`.
 
 use muster_test_guests::{component, with_manifest};
+use muster_tests::cli::muster_at;
 use muster_tests::node::binary;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
-use muster_tests::wait::ensure;
+use muster_tests::wait::{ensure, never};
 use muster_tests::{Cluster, Config, Node, Request, encode, eventually};
 use serde_json::Value;
 use std::cell::Cell;
@@ -24,7 +25,7 @@ pub(crate) const MASTER: &str = "role:master";
 pub(crate) const REPLICA: &str = "role:replica master_link:up";
 const LOADING: &str = "-LOADING the dataset";
 /// The server closes the connection.
-const DOWN: &str = "";
+pub(crate) const DOWN: &str = "";
 
 /// Defects, each with the state in which its rollout ends.
 type WrongVersions = &'static [(&'static str, &'static str)];
@@ -56,7 +57,7 @@ impl Redis {
         Self { port, reply }
     }
 
-    fn set(&self, reply: &'static str) {
+    pub(crate) fn set(&self, reply: &'static str) {
         *self.reply.lock().expect("not poisoned") = reply;
     }
 }
@@ -355,45 +356,47 @@ fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
     }
 }
 
-/// Takes `plugin` through a difference that first shows during probation. Returns the new version's digest.
-fn differ_on_probation(plugin: &Plugin<'_>, servers: &[Redis], install: impl FnOnce()) -> Value {
-    let first =
-        plugin.wait(|status| status["versions"][0]["state"] == "active")["versions"][0]["sha256"].clone();
+/// Lets a version that passes a replica meet its fix, which pauses. Returns the digest of the fix.
+fn pause_fix(plugin: &Plugin<'_>, servers: &[Redis], install: impl FnOnce()) -> Value {
+    plugin.wait(|status| status["versions"][0]["state"] == "active");
     plugin.register(servers);
     plugin.wait_healthy(servers.len());
     install();
-    let status = plugin
-        .wait(|status| status["rollout"]["stage"] == "probation" && status["rollout"]["sha256"] != first);
-    servers[0].set(REPLICA);
-    let paused = plugin.wait(|status| status["rollout"]["stage"] == "paused");
-    assert_eq!(
-        (&paused["versions"][0]["sha256"], &paused["rollout"]["sha256"]),
-        (&first, &status["rollout"]["sha256"])
-    );
-    plugin.wait_healthy(servers.len());
-    status["rollout"]["sha256"].clone()
+    plugin.wait(|status| status["rollout"]["stage"] == "paused")["rollout"]["sha256"].clone()
 }
 
-/// Waits until the version has disagreed with the previous one ten times, and is still on probation.
-fn wait_decision_holds(plugin: &Plugin<'_>, sha256: &Value) {
-    plugin.wait(|status| status["versions"][0]["sha256"] == *sha256);
-    eventually(TIMEOUT, || {
-        let members =
-            plugin.nodes[0].get(format!("{PLUGINS}/versions?scope=cluster&name={}", plugin.name)).data();
-        let holds = |member: &Value| {
-            let rollout = &member["plugins"][0]["rollout"];
-            rollout["stage"] == "probation" && rollout["disagreed"].as_u64() >= Some(10)
-        };
-        ensure(members.as_array().into_iter().flatten().any(holds), || format!("{members:#}"))
+fn wait_on_probation(plugin: &Plugin<'_>, sha256: &Value) {
+    plugin.wait(|status| {
+        status["versions"][0]["sha256"] == *sha256 && status["rollout"]["stage"] == "probation"
     });
 }
 
 #[test]
-fn difference_on_probation_pauses_all_members_until_it_is_accepted() {
-    let (mut cluster, servers) = (cluster("1h"), [Redis::start(MASTER)]);
+fn difference_on_probation_changes_nothing_and_a_trap_rolls_back() {
+    let (cluster, servers) = (cluster("1h"), [Redis::start(MASTER)]);
+    let plugin = Plugin::new('a', cluster.all());
+    plugin.roll_out("substring");
+    plugin.register(&servers);
+    plugin.wait_healthy(1);
+    let fixed = plugin.install("replica-trap");
+    wait_on_probation(&plugin, &fixed);
+    // Only the previous version passes it.
+    servers[0].set("role:sentinel of a master");
+    plugin.wait_healthy(0);
+    never(Duration::from_secs(2), || {
+        let status = plugin.wait(|_| true);
+        ensure(status["versions"][0]["sha256"] == fixed, || status.to_string())
+    });
+    servers[0].set(REPLICA);
+    plugin.wait(|status| status["failed"]["sha256"] == fixed && status["versions"][0]["sha256"] != fixed);
+}
+
+#[test]
+fn difference_pauses_all_members_until_it_is_accepted() {
+    let (mut cluster, servers) = (cluster("1h"), [Redis::start(REPLICA)]);
     let plugin = Plugin::new('a', cluster.all());
     let first = plugin.install("substring");
-    let fixed = differ_on_probation(&plugin, &servers, || drop(plugin.install("fixed")));
+    let fixed = pause_fix(&plugin, &servers, || drop(plugin.install("fixed")));
     cluster.kill(1);
     cluster.revive(1);
     cluster.wait_all_ready();
@@ -409,18 +412,18 @@ fn difference_on_probation_pauses_all_members_until_it_is_accepted() {
     });
     assert_eq!(plugin.outcome(&fixed).0, "paused");
     plugin.command("accept?");
-    wait_decision_holds(&plugin, &fixed);
+    wait_on_probation(&plugin, &fixed);
     plugin.wait_healthy(0);
 }
 
 #[test]
 fn pause_of_a_local_file_survives_a_restart_and_ends_with_a_promotion() {
-    let (directory, servers) = (TempDir::new().expect("a temporary directory"), [Redis::start(MASTER)]);
+    let (directory, servers) = (TempDir::new().expect("a temporary directory"), [Redis::start(REPLICA)]);
     Plugin::new('a', []).write(directory.path(), "substring");
     let config = Config::new().text("plugins", "directory", &directory.path().to_string_lossy());
     let mut node = Node::with(settings(config, "1h"));
     let plugin = Plugin::new('a', [&node]);
-    let fixed = differ_on_probation(&plugin, &servers, || drop(plugin.write(directory.path(), "fixed")));
+    let fixed = pause_fix(&plugin, &servers, || drop(plugin.write(directory.path(), "fixed")));
     // Only the stored differences can pause it again.
     servers[0].set(MASTER);
     node.stop();
@@ -429,7 +432,7 @@ fn pause_of_a_local_file_survives_a_restart_and_ends_with_a_promotion() {
     assert_eq!(plugin.outcome(&fixed).0, "paused");
     servers[0].set(REPLICA);
     plugin.command("rollout?to=active&");
-    wait_decision_holds(&plugin, &fixed);
+    wait_on_probation(&plugin, &fixed);
 }
 
 #[test]
@@ -543,21 +546,15 @@ fn restart_keeps_the_recorded_failures_and_every_paused_candidate() {
     assert_paused(&node);
 }
 
-/// Rolls out `variant` while the only member that has seen the reply, and kept its verdict `code`, is down. Then
-/// that member returns. Returns the version's digest.
-fn roll_out_without_the_witness(
-    cluster: &mut Cluster,
-    reply: &'static str,
-    code: &str,
-    variant: &str,
-) -> Value {
-    let servers = [Redis::start(reply)];
+#[test]
+fn member_that_was_down_takes_a_version_that_traps_on_its_old_calls() {
+    let (mut cluster, servers) = (cluster("500ms"), [Redis::start(REPLICA)]);
     let plugin = Plugin::new('a', cluster.all());
     plugin.roll_out("fixed");
     plugin.register(&servers);
     let has_failure = |node: &Node| {
         std::fs::read_to_string(node.data().join("plugins/calls.json"))
-            .is_ok_and(|calls| calls.contains(&format!("{code:?}")))
+            .is_ok_and(|calls| calls.contains("\"role\""))
     };
     let witness = eventually(TIMEOUT, || {
         cluster.all().position(has_failure).ok_or_else(|| "no call is stored".to_owned())
@@ -565,27 +562,32 @@ fn roll_out_without_the_witness(
     servers[0].set(MASTER);
     plugin.wait_healthy(1);
     cluster.kill(witness);
-    wait_for_leader(cluster, 3);
-    let wrong = Plugin::new('a', cluster.all()).roll_out(variant);
+    wait_for_leader(&cluster, 3);
+    let second = Plugin::new('a', cluster.all()).roll_out("replica-trap");
     cluster.revive(witness);
     cluster.wait_all_ready();
-    wrong
+    assert_eq!(Plugin::new('a', cluster.all()).outcome(&second).0, "active");
 }
 
 #[test]
-fn member_that_was_down_pauses_a_version_that_differs_on_its_calls() {
-    let mut cluster = cluster("500ms");
-    let wrong = roll_out_without_the_witness(&mut cluster, LOADING, "error", "passes-errors");
-    Plugin::new('a', cluster.all())
-        .wait(|status| status["rollout"]["stage"] == "paused" && status["rollout"]["sha256"] == wrong);
-}
-
-#[test]
-fn member_that_was_down_rolls_back_everywhere_a_version_that_traps_on_its_calls() {
-    let mut cluster = cluster("500ms");
-    let wrong = roll_out_without_the_witness(&mut cluster, REPLICA, "role", "replica-trap");
-    Plugin::new('a', cluster.all())
-        .wait(|status| status["failed"]["sha256"] == wrong && status["versions"][0]["sha256"] != wrong);
+fn status_fails_while_the_deployed_file_has_failed_its_rollout() {
+    let (directory, servers) = (TempDir::new().expect("a temporary directory"), [Redis::start(REPLICA)]);
+    Plugin::new('a', []).write(directory.path(), "fixed");
+    let config = Config::new().text("plugins", "directory", &directory.path().to_string_lossy());
+    let node = Node::with(timers(config, "500ms"));
+    let plugin = Plugin::new('a', [&node]);
+    plugin.register(&servers);
+    plugin.wait_recorded(&[("failed", "role")]);
+    for (variant, code, text) in
+        [("replica-trap", 1, "it was rolled back"), ("fixed", 0, "The cluster is healthy")]
+    {
+        plugin.write(directory.path(), variant);
+        eventually(TIMEOUT, || {
+            let (found, output) = muster_at(&node, &["status"]);
+            ensure(found == Some(code) && output.contains(text), || output)
+        });
+        assert_eq!(node.metric("muster_plugin_files_skipped"), f64::from(code));
+    }
 }
 
 /// After a crash, the last entries of the log are applied again only once a leader has confirmed them. Until then the

@@ -489,7 +489,12 @@ fn rejected_plugin_is_not_stored() {
 #[test]
 fn local_plugin_with_more_grants_activates_after_approval() {
     let dir = plugin_dir("does_nothing");
-    let node = Node::with(Config::new().text("plugins", "directory", &dir.path().to_string_lossy()));
+    let config = Config::new().text("plugins.rollout", "probation", "100ms").text(
+        "plugins.rollout",
+        "stall-timeout",
+        "100ms",
+    );
+    let node = Node::with(config.text("plugins", "directory", &dir.path().to_string_lossy()));
     let first = active_digest(&node);
     let file = write_guest(dir.path(), "counts_calls").to_string_lossy().into_owned();
     let digest = eventually(COMMAND_TIMEOUT, || {

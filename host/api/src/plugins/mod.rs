@@ -23,6 +23,7 @@ routes! {
     ListPlugins: Get "/v3/admin/muster/plugins", Read Plugins => Vec<Plugin>;
     ListPluginVersions: Get "/v3/admin/muster/plugins/versions", Read Plugins => PluginVersionList;
     ExportPlugin: Get "/v3/admin/muster/plugins/export", Read Plugins => ExportedPlugin;
+    GetPluginPolicy: Get "/v3/admin/muster/plugins/policy", Read Plugins => PluginPolicy;
     InstallPlugin: Post "/v3/admin/muster/plugins/install", Write Plugins => InstalledPlugin,
         input = Input::Upload(COMPONENT_MEDIA_TYPE);
     AcceptPlugin: Post "/v3/admin/muster/plugins/accept", Write Plugins => String;
@@ -62,14 +63,27 @@ types! {
         pub scope: Option<String>,
     }
 
+    /// Get the ways in which this member takes plugins.
+    pub struct GetPluginPolicy {}
+
+    pub struct PluginPolicy {
+        /// Whether any version can be installed through the API, at least with a trusted signature.
+        pub accepts_uploads: bool,
+        pub accepts_unsigned_uploads: bool,
+        /// Whether a file in `directory` needs no signature.
+        pub accepts_unsigned_files: bool,
+        /// The setting `plugins.directory`.
+        pub directory: Option<String>,
+    }
+
     /// Install a version on all members and start its rollout.
     ///
     /// The body is the component. Responds once the version is stored. If it requests more than the active
     /// one, it is rolled back with `failed.approve` set; send it again with that digest.
     /// Safe to repeat. Installing the active version discards any candidate, and replaces its signature.
     pub struct InstallPlugin {
-        /// The text of `NAME.toml`.
-        pub manifest: Verbatim,
+        /// The text of `NAME.toml`. Default: the manifest in the component.
+        pub manifest: Option<Verbatim>,
         /// The text of `NAME.sig`.
         pub signature: Option<Verbatim>,
         /// The package digest of a version that may request more than the active one.
@@ -115,11 +129,12 @@ types! {
 
     /// Accept the differences of a paused candidate.
     ///
-    /// The rollout continues on all members. The decision covers differences that are found later, and holds
-    /// through probation.
+    /// The rollout continues on all members. The decision covers differences that are found later.
     pub struct AcceptPlugin {
         #[serde(flatten)]
         pub plugin: PluginParams,
+        /// The version that was reviewed, as for `withdraw`. It must be the candidate.
+        pub digest: Option<String>,
     }
 
     /// Promote the candidate on all members.
@@ -129,6 +144,8 @@ types! {
         /// `next` (default), or `active`, which skips the remaining stages and accepts all differences.
         #[schemars(extend("enum" = ["next", "active"]))]
         pub to: Option<String>,
+        /// The version that was reviewed, as for `withdraw`. It must be the candidate.
+        pub digest: Option<String>,
     }
 
     /// Discard the candidate, or return to the previous version, on all members.

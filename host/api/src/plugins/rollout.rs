@@ -108,7 +108,7 @@ types! {
         pub manifest_sha256: String,
         pub version: Option<String>,
         pub stage: String,
-        /// `member`: it failed on another member. `mismatch`: it differed during probation.
+        /// `member`: it failed on another member. Only earlier releases report `mismatch`.
         #[schemars(extend("enum" = RollbackReason::LABELS))]
         pub reason: String,
         pub message: String,

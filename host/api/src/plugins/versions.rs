@@ -68,6 +68,10 @@ types! {
         /// Whether it was refused, and is no version that the member has known. Absent if not.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub is_new: bool,
+        /// Whether it was deployed last, and has failed its rollout or asks for a rollback that is refused.
+        /// Absent if not.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub is_rejected: bool,
     }
 
     /// The versions and the rollout of one plugin on one member.

@@ -12,7 +12,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Allows 15 s, in which a member may have to compile the previous version.
 const MAX_POLLS: u32 = 30;
-/// Allows 2 minutes while a member that has been away compiles and compares a version.
+/// Allows 2 minutes while a member that has been away compiles a version.
 const MAX_POLLS_DURING_CATCH_UP: u32 = 240;
 
 /// Returns each member's versions of a plugin, or fails with `advice` if they stay incomplete.
@@ -53,7 +53,8 @@ pub(super) fn have_one_version(members: &[MemberPlugins]) -> bool {
     all().filter(counts).map(digests).collect::<BTreeSet<_>>().len() <= 1
 }
 
-/// Returns whether every member that responds runs the `installed` version with its signature.
+/// Returns whether every member that responds runs the `installed` version with its signature, past
+/// its probation.
 /// A member that lacks unsigned files is excused, because they may be copied to one member at a time.
 pub(super) fn have_installed(members: &[MemberPlugins], installed: &InstalledPlugin) -> bool {
     let has_version = |plugin: &PluginVersions| {
@@ -66,8 +67,16 @@ pub(super) fn have_installed(members: &[MemberPlugins], installed: &InstalledPlu
             |stored: &Vec<String>| installed.signature_sha256.iter().all(|one| stored.contains(one));
         matches!(version.state, State::Active | State::Quarantined)
             && version.signatures.iter().all(is_signed)
+            && !is_on_probation(plugin, installed)
     };
     members.iter().filter_map(|member| member.plugins.as_ref()).all(|all| all.iter().any(has_version))
+}
+
+pub(super) fn is_on_probation(plugin: &PluginVersions, installed: &InstalledPlugin) -> bool {
+    let is_installed =
+        |active: &PluginVersion| active.has_digests(&installed.sha256, &installed.manifest_sha256);
+    plugin.rollout.as_ref().is_some_and(|rollout| rollout.stage == "probation")
+        && plugin.versions.first().is_some_and(is_installed)
 }
 
 pub(super) async fn read_members(

@@ -20,7 +20,7 @@ pub(super) enum Command {
     /// Make a version the wanted one on all members, through a rollout; safe to repeat
     Install(versions::InstallArgs),
     /// Accept the differences of a paused candidate, so that its rollout continues
-    Accept(versions::PluginNameArgs),
+    Accept(versions::DecisionArgs),
     /// Promote the candidate to its next stage, or directly to active
     Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version

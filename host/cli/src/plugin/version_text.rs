@@ -47,7 +47,10 @@ fn awaited(rollout: &Rollout) -> Option<(&str, Option<u64>)> {
 }
 
 /// Lists the differences of a paused candidate, and the commands that decide. `arguments` select the plugin.
-pub(super) fn decision_lines(rollout: &Rollout, arguments: &str) -> Vec<String> {
+pub(super) fn decision_lines(plugin: &PluginVersions, rollout: &Rollout, arguments: &str) -> Vec<String> {
+    let manifest = plugin.in_use().last().and_then(|candidate| candidate.manifest_sha256.as_deref());
+    let manifest = manifest.map(|digest| format!("-{}", short_digest(digest))).unwrap_or_default();
+    let arguments = format!("{arguments} --digest {}{manifest}", short_digest(&rollout.sha256));
     let mut lines = vec!["With the new version:".to_owned()];
     for difference in &rollout.differences {
         let value = escaped(&json!(difference));
@@ -73,11 +76,11 @@ pub(super) fn decision_lines(rollout: &Rollout, arguments: &str) -> Vec<String> 
 }
 
 /// Describes the stage of a rollout, its progress and how long it may take.
-fn rollout_lines(rollout: &Rollout, name: &str) -> Vec<String> {
+fn rollout_lines(plugin: &PluginVersions, rollout: &Rollout) -> Vec<String> {
     let summary = match rollout.stage.as_str() {
         "paused" => {
             let heading = "paused: the new version differs from the active one".to_owned();
-            return [vec![heading], decision_lines(rollout, name)].concat();
+            return [vec![heading], decision_lines(plugin, rollout, &plugin.name)].concat();
         }
         "received" => "verifying the new version",
         "verified" => "compiling the new version",
@@ -150,8 +153,7 @@ pub(super) fn as_text(plugin: &PluginVersions) -> String {
     if let omitted @ 1.. = earlier.count() {
         add("earlier", &format!("{omitted} more (see -o json)"), &[]);
     }
-    let lines =
-        plugin.rollout.as_ref().map(|rollout| rollout_lines(rollout, &plugin.name)).unwrap_or_default();
+    let lines = plugin.rollout.as_ref().map(|rollout| rollout_lines(plugin, rollout)).unwrap_or_default();
     if let Some((summary, details)) = lines.split_first() {
         add("rollout", summary, details);
     }
@@ -205,7 +207,7 @@ mod tests {
 
     #[test]
     fn progress_of_an_older_node_is_shown_in_its_words() {
-        let lines = rollout_lines(&rollout("shadow", "3 of 50 comparisons"), "PING");
+        let lines = rollout_lines(&plugin(vec![]), &rollout("shadow", "3 of 50 comparisons"));
         assert_eq!(lines, ["shadow: waiting for 3 of 50 comparisons"]);
     }
 
@@ -308,18 +310,23 @@ mod tests {
             "address": "10.0.0.5:6379", "recorded": false,
             "active": verdict("passed", "PONG"), "candidate": verdict("failed", "a replica\nforged")});
         let differences = vec![serde_json::from_value(difference).unwrap()];
-        let rollout = Some(Rollout { differences, ..rollout("paused", "a decision") });
-        let text = as_text(&PluginVersions { name: "redis".into(), rollout, ..plugin(vec![]) });
+        let rollout =
+            Some(Rollout { differences, sha256: "0123".repeat(16), ..rollout("paused", "a decision") });
+        let paused = PluginVersion {
+            manifest_sha256: Some("ab".repeat(32)),
+            ..version(State::Paused, "0123", "2.0.0")
+        };
+        let text = as_text(&PluginVersions { name: "redis".into(), rollout, ..plugin(vec![paused]) });
         assert_eq!(
-            text.lines().skip(1).map(str::trim).collect::<Vec<_>>(),
+            text.lines().skip(2).map(str::trim).collect::<Vec<_>>(),
             [
                 "rollout      paused: the new version differs from the active one",
                 "With the new version:",
                 "10.0.0.5:6379 of public#G@@cache would be unhealthy",
                 "active version: passed, PONG",
                 "new version:    failed, a replica\\nforged",
-                "If that is intended:  muster plugin accept redis",
-                "Otherwise:            muster plugin rollback redis",
+                "If that is intended:  muster plugin accept redis --digest 012301230123-abababababab",
+                "Otherwise:            muster plugin rollback redis --digest 012301230123-abababababab",
             ]
         );
     }

@@ -5,7 +5,8 @@ use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime, warn};
 use super::availability::{self, is_in_use};
 use super::confirmation::{
-    confirm, have_installed, have_one_version, in_use_now, read_members, rollback_summary, withdrawn,
+    confirm, have_installed, have_one_version, in_use_now, is_on_probation, read_members, rollback_summary,
+    withdrawn,
 };
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, waiting_for,
@@ -14,9 +15,9 @@ use crate::output::OutputArgs;
 use muster_api::Route;
 use muster_api::common::Verbatim;
 use muster_api::plugins::{
-    AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, MemberPlugins,
-    PluginParams, PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin,
-    QuarantinePlugin, RemovePlugin, RollBackPlugin, WithdrawPluginVersion,
+    AcceptPlugin, COMPONENT_MEDIA_TYPE, FormerPluginVersion, InstallPlugin, InstalledPlugin,
+    ListPluginVersions, MemberPlugins, PluginParams, PluginVersionList, PluginVersionState as State,
+    PluginVersions, PromotePlugin, QuarantinePlugin, RemovePlugin, RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_rollout::PluginPackage;
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ pub(crate) struct InstallArgs {
     /// Approve additional capabilities, using the `package` digest from `muster plugin diff`
     #[arg(long, value_name = "DIGEST")]
     approve: Option<String>,
-    /// Show progress and wait until the version is active (exit code 0) or is paused or rolled back (1)
+    /// Wait until the version is active and past its probation (exit code 0), or is paused or rolled back (1)
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -55,9 +56,18 @@ pub(crate) struct PluginNameArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PromoteArgs {
+pub(crate) struct DecisionArgs {
     #[command(flatten)]
     plugin: PluginNameArgs,
+    /// Refuse unless the candidate is this version, as `muster plugin status` names it
+    #[arg(long, value_name = "DIGEST")]
+    digest: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PromoteArgs {
+    #[command(flatten)]
+    decision: DecisionArgs,
     /// "next" ends the shadow stage; "active" activates immediately and accepts all differences
     #[arg(long, value_name = "STAGE", default_value = "next", value_parser = ["next", "active"])]
     to: String,
@@ -172,7 +182,7 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
         text.map(Verbatim).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
     };
     let request = InstallPlugin {
-        manifest: text(&package.files.manifest, "toml")?,
+        manifest: Some(text(&package.files.manifest, "toml")?),
         signature: package.files.signature.as_deref().map(|bytes| text(bytes, "sig")).transpose()?,
         approve: install.approve.clone(),
     };
@@ -203,7 +213,7 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
     })
 }
 
-/// Prints the rollout's progress until the version is active, paused or rolled back.
+/// Prints the rollout's progress until the version has passed its probation, or is paused or rolled back.
 async fn wait_for_rollout(
     server: &NodeClient,
     name: &str,
@@ -213,6 +223,7 @@ async fn wait_for_rollout(
     let mut last = String::new();
     let mut printed = Vec::new();
     let mut paused_polls = 0;
+    let mut has_appeared = false;
     loop {
         let plugins = fetch_plugins(server, name).await?;
         let plugin = select(&plugins, Some(kind), name)?;
@@ -235,14 +246,28 @@ async fn wait_for_rollout(
             warn(format!("the node {obstacle}"));
             last = obstacle;
         }
+        has_appeared |= installed.is_some();
+        let is_replaced = |former: &FormerPluginVersion| {
+            has_appeared && former.sha256 == stored.sha256 && former.manifest_sha256 == stored.manifest_sha256
+        };
         match installed.map(|version| version.state) {
             None if plugin.obstacle.is_some() => {}
-            Some(State::Active | State::Quarantined) => return Ok(exit::OK),
+            None if plugin.former.iter().any(is_replaced) => {
+                return Err(Failure::failed(format!("another version of {name} has replaced this one")));
+            }
+            Some(State::Active | State::Quarantined) if !is_on_probation(plugin, stored) => {
+                // Any member can still roll it back.
+                let members = read_members(server, name, Some(kind)).await?;
+                if !members.iter().flat_map(availability::plugins).any(|own| is_on_probation(own, stored)) {
+                    return Ok(exit::OK);
+                }
+            }
             Some(State::Failed | State::Withdrawn) => return Ok(exit::FAILED),
             Some(State::Paused) if paused_polls == POLLS_AFTER_PAUSE => {
                 let kind = if plugins.len() > 1 { format!(" --kind {kind}") } else { String::new() };
                 let arguments = format!("{name}{kind} --server {}", server.url);
-                let lines = plugin.rollout.iter().flat_map(|rollout| decision_lines(rollout, &arguments));
+                let lines =
+                    plugin.rollout.iter().flat_map(|rollout| decision_lines(plugin, rollout, &arguments));
                 lines.for_each(|line| print_line(&line));
                 return Ok(exit::FAILED);
             }
@@ -280,12 +305,13 @@ fn unknown_plugin(name: &str) -> Failure {
     Failure::failed(format!("the node has no plugin {name:?}"))
 }
 
-pub(super) fn accept(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    plugin.send(&AcceptPlugin { plugin: plugin.params() })
+pub(super) fn accept(DecisionArgs { plugin, digest }: &DecisionArgs) -> Result<u8, Failure> {
+    plugin.send(&AcceptPlugin { plugin: plugin.params(), digest: digest.clone() })
 }
 
-pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Failure> {
-    plugin.send(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) })
+pub(super) fn promote(PromoteArgs { decision, to }: &PromoteArgs) -> Result<u8, Failure> {
+    let DecisionArgs { plugin, digest } = decision;
+    plugin.send(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()), digest: digest.clone() })
 }
 
 pub(super) fn rollback(RollbackArgs { plugin, digest }: &RollbackArgs) -> Result<u8, Failure> {

@@ -519,6 +519,15 @@ pub enum Command {
         /// The operation.
         op: Box<VersionOp>,
     },
+    /// Changes the rollout of a plugin, if its row is still as the proposing member saw it.
+    GuardedPlugin {
+        /// Plugin kind.
+        kind: PluginKind,
+        /// Plugin name.
+        name: String,
+        /// The operation.
+        op: Box<rollout::GuardedOp>,
+    },
     /// Creates or changes the record of a service's primary.
     Primary {
         /// The service.
@@ -705,6 +714,9 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         }
         Command::PluginVersions { kind, name, op } => {
             naming::update_plugin(rows, (*kind, name), |row| rollout::apply_version_op(row, op))?
+        }
+        Command::GuardedPlugin { kind, name, op } => {
+            naming::update_plugin(rows, (*kind, name), |row| rollout::apply_guarded_op(row, op))?
         }
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
         Command::Config(edit) => return config::edit(rows, edit, Origin::Local),

@@ -34,6 +34,8 @@ pub enum CallFailure {
     Timeout,
     /// It was not called because of earlier failures.
     Suspended,
+    /// It reached its own limit of concurrent calls, which a busy node may have caused.
+    OverLimit,
 }
 
 impl CallEffect {

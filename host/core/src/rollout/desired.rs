@@ -46,7 +46,7 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
     /// The serial of the last version that was active without accepted differences when its review was
-    /// replaced. No operation reads it.
+    /// replaced. Only members of 0.9.0 act on it, but all must store the same row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unaccepted_serial: Option<u64>,
     /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.
@@ -228,7 +228,8 @@ pub enum PluginOp {
         to: Promotion,
     },
     /// Reports differences, which pauses the candidate unless they are accepted. If the version is active
-    /// already, the previous one is restored and this one becomes the candidate again.
+    /// already, the previous one is restored and this one becomes the candidate again. Members avoid that
+    /// with a [`GuardedOp`](super::GuardedOp).
     Pause {
         /// Serial of the version.
         serial: u64,
@@ -279,13 +280,6 @@ pub enum PluginOp {
     Unbind(BoundNames),
 }
 
-impl PluginOp {
-    /// Returns whether it pauses a rollout or accepts its differences.
-    pub const fn is_review(&self) -> bool {
-        matches!(self, Self::Pause { .. } | Self::Accept { .. })
-    }
-}
-
 /// Returns the row after applying `op`, or `None` if it is unchanged.
 pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
@@ -294,28 +288,14 @@ pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlu
 }
 
 impl DesiredPlugin {
-    /// Returns whether a member that has missed the rollout of the active version may still reject it.
-    pub fn is_open_to_veto(&self) -> bool {
+    /// Returns whether the active version replaced another without accepted differences.
+    pub(super) fn is_unaccepted(&self) -> bool {
         let is_unaccepted = if self.serial == self.active_serial {
             !self.review.accepted
         } else {
             self.unaccepted_serial == Some(self.active_serial)
         };
         self.active_serial > 0 && self.has_previous && is_unaccepted
-    }
-
-    /// Returns the operation with which a member reports the differences of a version that it has given up.
-    /// Only the latest version can pause, so an earlier one is rolled back.
-    pub fn veto(&self, serial: u64, node: u64, differences: Vec<Difference>, approved: String) -> PluginOp {
-        if serial == self.serial || serial != self.active_serial || !self.is_open_to_veto() {
-            return PluginOp::Pause { serial, node, differences, approved };
-        }
-        let example = differences.first().map(|first| format!(" ({first})")).unwrap_or_default();
-        PluginOp::RollBack {
-            serial,
-            by: Some(node),
-            reason: format!("{}{example}", RollbackReason::Mismatch),
-        }
     }
 
     /// Returns the candidate if it has this serial.
@@ -546,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn pause_on_probation_restores_the_previous_version() {
+    fn late_pause_of_an_earlier_release_restores_the_previous_version() {
         let activate = |serial| PluginOp::Activate { serial };
         let row = after(&[install("one"), activate(1), install("two"), activate(2), pause(2)]);
         let candidate = row.candidate.clone().unwrap();

@@ -107,6 +107,8 @@ pub struct Evidence {
     noise: u64,
     main_noise: u64,
     pairs: u64,
+    /// Whether the candidate is active, so that only its malfunctions count.
+    is_probation: bool,
     /// End of the latest call that began a streak of delays, in microseconds.
     last_delay_end: u64,
     counts: RolloutStats,
@@ -125,6 +127,7 @@ impl Evidence {
             noise: 0,
             main_noise: 0,
             pairs: 0,
+            is_probation: false,
             last_delay_end: 0,
             counts: RolloutStats::default(),
             confirmed: Vec::new(),
@@ -132,8 +135,9 @@ impl Evidence {
         }
     }
 
-    /// Resets the counts that measure progress.
+    /// Ends the comparison of results, and resets the counts that measure progress.
     pub const fn begin_probation(&mut self) {
+        self.is_probation = true;
         self.counts.responses = 0;
         self.counts.agreed = 0;
         self.counts.disagreed = 0;
@@ -165,6 +169,13 @@ impl Evidence {
         baseline: Option<ObservedCall>,
         describe: impl FnOnce() -> Option<Difference>,
     ) -> ComparisonOutcome {
+        // A fault that the candidate returns is its judgement, like any result.
+        let is_response =
+            matches!(candidate.effect, CallEffect::Result { .. } | CallEffect::Failure(CallFailure::Fault));
+        if self.is_probation && is_response {
+            self.record_response(target);
+            return ComparisonOutcome::Other;
+        }
         self.counts.responses += u64::from(candidate.effect.main().is_some());
         let Some(baseline) = baseline else { return ComparisonOutcome::Other };
         self.awaited.remove(&target);
@@ -203,6 +214,18 @@ impl Evidence {
         }
         self.targets.insert(target, record);
         outcome
+    }
+
+    /// Counts a call in probation that did not malfunction, which clears any suspicion on `target`.
+    fn record_response(&mut self, target: u64) {
+        self.counts.responses += 1;
+        self.pairs += 1;
+        let Some(record) = self.targets.get_mut(&target) else { return };
+        if let Some(anomaly) = record.pending() {
+            self.tallies[anomaly as usize].pending -= 1;
+        }
+        record.streak = None;
+        record.novelty = Novelty::default();
     }
 
     fn judge(
@@ -272,13 +295,6 @@ impl Evidence {
             merge_differences(all, describe().as_slice());
         }
         if is_confirmed { ComparisonOutcome::Other } else { ComparisonOutcome::Unconfirmed }
-    }
-
-    /// Records a difference that needs no confirmation, because both versions got the same input.
-    pub fn record_proof(&mut self, difference: Difference) {
-        self.counts.disagreed += 1;
-        self.tallies[Anomaly::Difference as usize].confirmed += 1;
-        merge_differences(&mut self.confirmed, &[difference]);
     }
 
     /// Returns the counts and the conclusions so far.

@@ -51,17 +51,23 @@ impl RolloutLimits {
         }
     }
 
-    /// Returns the reason for rolling the candidate back without asking, if there is one.
+    /// Returns the reason for a rollback, if the candidate fails where the baseline does not.
     pub(super) fn malfunction(&self, stats: &RolloutStats) -> Option<RollbackReason> {
-        let RolloutStats { traps, timeouts, faults, p99_us, active_p99_us, .. } = *stats;
+        let RolloutStats { traps, timeouts, faults, .. } = *stats;
         let runs = stats.runs();
         match (stats.fails, traps, faults) {
             (Certainty::Proven, 0, 0) => Some(RollbackReason::Timeouts { timeouts, runs }),
             (Certainty::Proven, 0, _) => Some(RollbackReason::Faults { faults, runs }),
             (Certainty::Proven, ..) => Some(RollbackReason::Traps { traps, runs }),
-            _ => (self.slowness(stats) == Certainty::Proven)
-                .then_some(RollbackReason::Latency { p99_us, active_p99_us }),
+            _ => None,
         }
+    }
+
+    /// Returns the reason for a rollback, if the candidate is much slower than the baseline.
+    pub(super) fn slowdown(&self, stats: &RolloutStats) -> Option<RollbackReason> {
+        let RolloutStats { p99_us, active_p99_us, .. } = *stats;
+        (self.slowness(stats) == Certainty::Proven)
+            .then_some(RollbackReason::Latency { p99_us, active_p99_us })
     }
 
     /// Slow calls count only if they show in the 99th percentile.

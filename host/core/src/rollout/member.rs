@@ -7,6 +7,8 @@
 
 use super::desired::{CandidateVersion, DesiredPlugin, PluginOp, Promotion, may_activate};
 use super::difference::{Difference, merge_differences};
+use super::file_request::RowMark;
+use super::guarded_op::GuardedOp;
 use super::reason::RollbackReason;
 use super::version::{PluginDigests, VersionId};
 use super::version_op::{LocalDecisions, VersionOp};
@@ -39,10 +41,18 @@ pub struct MemberVersions {
     pub shareable: BTreeSet<VersionId>,
     /// The file for which it last had nothing more to do.
     pub handled_file: Option<PluginDigests>,
+    /// The file that it found at its start, until that is handled or overwritten.
+    pub start_file: Option<VersionId>,
+    /// The row as it last knew it, not counting the time since it found `start_file`.
+    pub mark: Option<RowMark>,
+    /// Whether `file` declares a higher version than the active one, once that is known.
+    pub is_file_higher: Option<bool>,
+    /// Whether the previous version passes the guards of a rollback, once that is known.
+    pub may_roll_back: Option<bool>,
     /// The version that it is preparing, comparing or supervising.
     pub trial: Option<Trial>,
-    /// The operation with which it has rejected a version.
-    pub refusal: Option<PluginOp>,
+    /// Its latest rejection of a version.
+    pub refusal: Option<Refusal>,
     /// The versions that it has failed to activate, without consequences for the other members.
     pub failed: BTreeSet<VersionId>,
     /// Whether a bundled version exists.
@@ -63,6 +73,27 @@ pub struct MemberVersions {
     pub leaderless_for: Option<Millis>,
     /// The live voters, if it is the leader.
     pub voters: BTreeSet<u64>,
+}
+
+/// A member's rejection of a version, for all members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Serial of the version.
+    pub serial: u64,
+    /// Human-readable reason.
+    pub reason: String,
+    /// Whether it malfunctioned in probation. Any other refusal lapses with the activation.
+    pub was_active: bool,
+}
+
+/// What a changed file leads to.
+enum FileChange {
+    /// The row has to change.
+    Request(RowProposal),
+    /// The member has to find something out first.
+    Step(MemberStep),
+    /// It stays open.
+    Waiting,
 }
 
 /// The files that a member's trust policy may accept from other members.
@@ -99,7 +130,8 @@ pub enum TrialRole {
     File,
     /// The version with this serial. The member's results count for all members.
     Candidate(u64),
-    /// The active version, with this serial. It was activated without this member.
+    /// The active version, with this serial. It was activated without this member, which neither compares
+    /// nor supervises it.
     CatchUp(u64),
 }
 
@@ -120,6 +152,12 @@ pub enum MemberStep {
     Discard,
     /// Record that the file is handled.
     NoteFile,
+    /// Record the row's [mark](DesiredPlugin::mark).
+    NoteRow,
+    /// Find out whether the file declares a higher version than the active one.
+    ReadVersions,
+    /// Find out whether the previous version passes the guards of a rollback.
+    CheckRollback,
 }
 
 /// A change of the row.
@@ -131,6 +169,22 @@ pub enum RowProposal {
     Version(VersionOp),
     /// Lets a version from a plugin directory travel.
     Share(VersionId),
+    /// A change with a precondition.
+    Guarded(GuardedOp),
+}
+
+impl RowProposal {
+    /// Returns the change without its precondition, which members of the previous release cannot apply.
+    #[must_use]
+    pub fn unguarded(self) -> Self {
+        match self {
+            Self::Guarded(GuardedOp::OnCandidate { op, .. }) => Self::Rollout(op),
+            Self::Guarded(GuardedOp::Request { version, replaces, .. }) => {
+                Self::Version(VersionOp::Install { version, approved: None, replaces })
+            }
+            other => other,
+        }
+    }
 }
 
 /// The reason why a member and the row disagree, which only an operator can remove.
@@ -162,7 +216,8 @@ impl MemberVersions {
         if self.is_provisional && self.running == row.active_id() {
             return Some(MemberStep::Confirm);
         }
-        self.conclude_trial(row).or_else(|| self.start_trial(row)).or_else(|| self.follow_file(row))
+        let step = self.conclude_trial(row).or_else(|| self.start_trial(row));
+        step.or_else(|| self.follow_file(row)).or_else(|| self.follow_mark(row))
     }
 
     /// Returns the change that this member wants in `row`. The caller repeats it until it is committed.
@@ -170,12 +225,16 @@ impl MemberVersions {
         if !self.is_current {
             return None;
         }
-        if let Some(refusal) = self.open_refusal(row) {
-            return Some(RowProposal::Rollout(refusal.1.clone()));
+        if let Some(Refusal { serial, reason, was_active }) = self.open_refusal(row).cloned() {
+            let op = PluginOp::RollBack { serial, by: Some(self.node), reason };
+            return Some(if was_active { RowProposal::Rollout(op) } else { on_candidate(serial, op) });
         }
-        let own = self.own_version(row).map(RowProposal::Version).or_else(|| self.file_change(row));
-        own.or_else(|| self.unshared(row).map(RowProposal::Share))
-            .or_else(|| self.vote(row).map(RowProposal::Rollout))
+        let request = || match self.file_change(row)? {
+            FileChange::Request(proposal) => Some(proposal),
+            FileChange::Step(_) | FileChange::Waiting => None,
+        };
+        let own = self.own_version(row).map(RowProposal::Version).or_else(request);
+        own.or_else(|| self.unshared(row).map(RowProposal::Share)).or_else(|| self.vote(row))
     }
 
     /// Returns the files to get from the other members.
@@ -268,7 +327,7 @@ impl MemberVersions {
     /// Returns the active version, if this member does not run it yet and can expect to.
     fn awaited_active(&self, row: &DesiredPlugin) -> Option<VersionId> {
         let active = row.active.as_ref().filter(|active| !self.lacks(row, active))?.id();
-        let is_refused = self.open_refusal(row).is_some_and(|(serial, _)| serial == row.active_serial);
+        let is_refused = self.open_refusal(row).is_some_and(|refusal| refusal.was_active);
         // The row must first learn whether the members agree.
         let keeps_own = self.inherited.is_some() && row.is_adopted;
         let is_given_up = is_refused || keeps_own || self.failed.contains(&active);
@@ -280,8 +339,20 @@ impl MemberVersions {
         if self.is_first(row, &file) && !self.failed.contains(&file) {
             return self.trial.is_none().then_some(MemberStep::Try(file, TrialRole::File));
         }
-        let is_handled = self.inherited.is_none() && self.file_change(row).is_none();
-        (is_handled && self.file != self.handled_file).then_some(MemberStep::NoteFile)
+        match self.file_change(row) {
+            Some(FileChange::Step(step)) => Some(step),
+            Some(FileChange::Request(_) | FileChange::Waiting) => None,
+            None => {
+                let is_open = self.file != self.handled_file || self.start_file.is_some();
+                (is_open && self.inherited.is_none()).then_some(MemberStep::NoteFile)
+            }
+        }
+    }
+
+    fn follow_mark(&self, row: &DesiredPlugin) -> Option<MemberStep> {
+        let has_had_version = row.active.is_some() || self.mark.is_some();
+        let is_due = has_had_version && self.start_file.is_none() && self.mark != Some(row.mark());
+        is_due.then_some(MemberStep::NoteRow)
     }
 
     /// Returns whether `file` would be the first version, which there is nothing to compare with.
@@ -308,36 +379,68 @@ impl MemberVersions {
         self.shareable.iter().find(|version| row.names(version) && !row.is_shared(version)).cloned()
     }
 
-    /// Returns what a change of the file asks for.
-    fn file_change(&self, row: &DesiredPlugin) -> Option<RowProposal> {
+    /// Returns what a change of the file asks for, or `None` if it is to be skipped or needs nothing.
+    fn file_change(&self, row: &DesiredPlugin) -> Option<FileChange> {
         let file = self.file.as_ref().filter(|_| self.file != self.handled_file)?;
         let id = file.id();
-        if let Some(serial) = self.overwritten_rollout(row, &id) {
-            let reason = RollbackReason::Operator.to_string();
-            return Some(RowProposal::Rollout(PluginOp::RollBack { serial, by: None, reason }));
-        }
-        let is_resigned = self.handled_file.as_ref().is_some_and(|handled| handled.is(&id));
-        let is_new = !row.knows(&id) && !is_resigned && !self.is_first(row, &id);
         let replaces = self.running.is_some() || self.is_bundled;
-        (is_new || row.lacks_signature(file))
-            .then(|| RowProposal::Version(VersionOp::Offer { version: file.clone(), replaces }))
+        let offer =
+            FileChange::Request(RowProposal::Version(VersionOp::Offer { version: file.clone(), replaces }));
+        if row.lacks_signature(file) {
+            return Some(offer);
+        }
+        let overwritten = self.handled_file.as_ref().map(PluginDigests::id);
+        if overwritten.as_ref() == Some(&id) || self.is_first(row, &id) {
+            return None;
+        }
+        let is_overtaken = self.start_file.as_ref() == Some(&id)
+            && self.mark.as_ref().is_none_or(|mark| row.has_overtaken(&id, mark));
+        if row.knows(&id) {
+            return self.known_file(row, file, &overwritten.filter(|_| !is_overtaken)?);
+        }
+        let Some(active) = row.active_id().filter(|_| is_overtaken) else { return Some(offer) };
+        match self.is_file_higher {
+            Some(is_higher) => is_higher.then_some(offer),
+            None if self.has_files(&active) => Some(FileChange::Step(MemberStep::ReadVersions)),
+            None => Some(FileChange::Waiting),
+        }
     }
 
-    /// Returns the serial of the rollout that an operator stops by copying the old version, `file`, back.
-    fn overwritten_rollout(&self, row: &DesiredPlugin, file: &VersionId) -> Option<u64> {
-        let overwritten = self.handled_file.as_ref()?.id();
-        let is_on_probation =
-            self.trial.as_ref().is_some_and(|trial| self.running.as_ref() == Some(&trial.version));
-        let (old, new, serial) = match &row.candidate {
-            Some(candidate) => (row.active.as_ref()?, &candidate.version, candidate.serial),
-            None if is_on_probation => (row.previous.as_ref()?, row.active.as_ref()?, row.active_serial),
-            None => return None,
+    /// Returns what it asks for that a version which the row knows has replaced the file `overwritten`.
+    fn known_file(
+        &self,
+        row: &DesiredPlugin,
+        file: &PluginDigests,
+        overwritten: &VersionId,
+    ) -> Option<FileChange> {
+        let id = file.id();
+        let is_file = |version: Option<&PluginDigests>| version.is_some_and(|version| version.is(&id));
+        if is_file(row.candidate_files()) || !row.is_up_to_date(overwritten) {
+            return None;
+        }
+        let roll_back = |serial| {
+            let reason = RollbackReason::Operator.to_string();
+            FileChange::Request(RowProposal::Rollout(PluginOp::RollBack { serial, by: None, reason }))
         };
-        (old.is(file) && new.is(&overwritten) && *file != overwritten).then_some(serial)
+        let is_active = is_file(row.active.as_ref());
+        if !is_active && !is_file(row.previous.as_ref()) {
+            let replaces = self.running.is_some() || self.is_bundled;
+            let serials = (row.serial, row.active_serial);
+            let request = GuardedOp::Request { version: file.clone(), replaces, serials };
+            return Some(FileChange::Request(RowProposal::Guarded(request)));
+        }
+        match (&row.candidate, self.may_roll_back) {
+            (Some(candidate), _) if candidate.version.is(overwritten) => Some(roll_back(candidate.serial)),
+            _ if is_active => None,
+            (_, None) => Some(FileChange::Step(MemberStep::CheckRollback)),
+            (_, Some(false)) => Some(FileChange::Waiting),
+            (Some(candidate), Some(true)) => Some(roll_back(candidate.serial)),
+            (None, Some(true)) => Some(roll_back(row.active_serial)),
+        }
     }
 
     /// Returns this member's result for the candidate, or the leader's activation.
-    fn vote(&self, row: &DesiredPlugin) -> Option<PluginOp> {
+    fn vote(&self, row: &DesiredPlugin) -> Option<RowProposal> {
         let candidate = row.candidate.as_ref()?;
         let serial = candidate.serial;
         let node = self.node;
@@ -346,7 +449,7 @@ impl MemberVersions {
             && merge_differences(&mut row.review.differences.clone(), &differences)
             && !row.review.accepted
         {
-            return Some(PluginOp::Pause { serial, node, differences, approved });
+            return Some(on_candidate(serial, PluginOp::Pause { serial, node, differences, approved }));
         }
         if row.review.is_paused() {
             return None;
@@ -357,14 +460,15 @@ impl MemberVersions {
             None => self.vote_without_trial(row, candidate),
         };
         if let Some(exercised) = vote.filter(|exercised| candidate.ready.get(&node) != Some(exercised)) {
-            return Some(PluginOp::Ready { serial, node, exercised });
+            return Some(RowProposal::Rollout(PluginOp::Ready { serial, node, exercised }));
         }
         // If no member has a version left, the candidate is better than none.
         let is_only_version = !can_compare
             && trial.is_some_and(|trial| trial.ready.is_some())
             && !self.voters.is_empty()
             && self.voters.iter().all(|voter| candidate.ready.contains_key(voter));
-        (is_only_version || may_activate(candidate, &self.voters)).then_some(PluginOp::Activate { serial })
+        let is_decided = is_only_version || may_activate(candidate, &self.voters);
+        is_decided.then_some(RowProposal::Rollout(PluginOp::Activate { serial }))
     }
 
     /// Returns `false` if the cluster has a version, but this member has none to compare a candidate with.
@@ -382,16 +486,12 @@ impl MemberVersions {
         (self.lacks(row, &candidate.version) && !is_needed).then_some(false)
     }
 
-    /// Returns the refusal and the serial of its version, while it would still change the row.
-    fn open_refusal(&self, row: &DesiredPlugin) -> Option<(u64, &PluginOp)> {
-        let refusal = self.refusal.as_ref()?;
-        let serial = match refusal {
-            PluginOp::RollBack { serial, .. } => *serial,
-            PluginOp::Pause { serial, .. } if *serial == row.serial && row.review.is_empty() => *serial,
-            _ => return None,
-        };
-        let is_candidate = row.candidate.iter().any(|candidate| candidate.serial == serial);
-        (is_candidate || (row.active_serial == serial && row.has_previous)).then_some((serial, refusal))
+    /// Returns the refusal, while it would still change the row.
+    fn open_refusal(&self, row: &DesiredPlugin) -> Option<&Refusal> {
+        self.refusal.as_ref().filter(|refusal| match refusal.was_active {
+            true => row.active_serial == refusal.serial && row.has_previous,
+            false => row.candidate.iter().any(|candidate| candidate.serial == refusal.serial),
+        })
     }
 
     fn has_files(&self, version: &VersionId) -> bool {
@@ -409,4 +509,8 @@ impl MemberVersions {
     fn lacks(&self, row: &DesiredPlugin, files: &PluginDigests) -> bool {
         !self.has_files(&files.id()) && (!self.may_fetch(row, files) || self.unavailable.contains(files))
     }
+}
+
+const fn on_candidate(serial: u64, op: PluginOp) -> RowProposal {
+    RowProposal::Guarded(GuardedOp::OnCandidate { serial, op })
 }

@@ -3,12 +3,15 @@
 //! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls
 //! and counts. A candidate goes through verified → compiled → validated → shadow → ready → probation →
 //! active. One that malfunctions is rolled back. One that merely differs from the active version may be a
-//! fix, so it is paused until an operator decides.
+//! fix, so it is paused until an operator decides. Versions are compared only before the activation:
+//! afterwards the world may change in ways that only the new one understands.
 
 mod call;
 mod desired;
 mod difference;
 mod evidence;
+mod file_request;
+mod guarded_op;
 mod limits;
 mod member;
 mod novelty;
@@ -27,9 +30,11 @@ pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
 };
 pub use evidence::{ComparisonOutcome, Evidence, MAX_REPETITIONS};
+pub use file_request::RowMark;
+pub use guarded_op::{GuardedOp, apply_guarded_op};
 pub use limits::RolloutLimits;
 pub use member::{
-    FetchPolicy, MemberStep, MemberVersions, Obstacle, PROVISIONAL_LOOKUP_DELAY, RowProposal, Trial,
+    FetchPolicy, MemberStep, MemberVersions, Obstacle, PROVISIONAL_LOOKUP_DELAY, Refusal, RowProposal, Trial,
     TrialRole,
 };
 pub use reason::RollbackReason;
@@ -65,7 +70,7 @@ pub enum RolloutStage {
     Paused,
     /// It passed locally and is waiting for the other members.
     Ready,
-    /// It is active, but is rolled back automatically if it fails.
+    /// It is active, but is rolled back automatically if it malfunctions.
     Probation,
     /// It is the active version.
     Active,
@@ -257,8 +262,11 @@ impl Rollout {
     /// Returns whether the stage is prolonged to prove or clear a suspicion.
     pub fn has_suspicion(&self, stats: &RolloutStats, decisions: RolloutDecisions) -> bool {
         let differs = if decisions.accepts_differences() { Certainty::No } else { stats.differs };
+        let is_compared = self.stage != RolloutStage::Probation;
+        let may_differ =
+            is_compared && [differs, self.limits.slowness(stats)].contains(&Certainty::Suspected);
         let runs = self.limits.requirements(self.stage).0.max(MAX_REPETITIONS.into());
-        [differs, stats.fails, self.limits.slowness(stats)].contains(&Certainty::Suspected)
+        (may_differ || stats.fails == Certainty::Suspected)
             && self.progress(stats) < runs.saturating_mul(MAX_PROLONGATION)
     }
 
@@ -275,7 +283,12 @@ impl Rollout {
         if self.has_suspicion(stats, decisions) { missing.max(MAX_REPETITIONS.into()) } else { missing }
     }
 
-    /// Takes at most one step. Time alone completes no stage.
+    /// Returns the time after which probation ends: its minimum, and longer while there has been no call.
+    pub fn probation_length(&self, stats: &RolloutStats) -> Millis {
+        self.limits.probation + if stats.runs() == 0 { self.limits.stall_timeout } else { Millis(0) }
+    }
+
+    /// Takes at most one step. Time alone activates no version.
     pub fn advance(
         &mut self,
         now: Millis,
@@ -286,7 +299,8 @@ impl Rollout {
         if self.stage.is_preparing() || self.stage == Active {
             return None;
         }
-        if let Some(reason) = self.limits.malfunction(stats) {
+        let slowdown = || self.limits.slowdown(stats).filter(|_| self.stage != Probation);
+        if let Some(reason) = self.limits.malfunction(stats).or_else(slowdown) {
             return Some(RolloutStep::RollBack(reason));
         }
         let progress = self.progress(stats);
@@ -299,20 +313,17 @@ impl Rollout {
         let has_elapsed = now.since(self.entered_at) >= self.min_duration(decisions);
         let has_runs = progress >= self.limits.requirements(self.stage).0;
         let awaits_targets = self.awaits_targets(now, stats);
-        let has_evidence = has_runs && !awaits_targets && !stats.awaits_refusal && !stats.awaits_step_faults;
+        let has_evidence = has_runs && !awaits_targets && !stats.awaits_step_faults;
         let is_complete = has_elapsed && has_evidence && !self.has_suspicion(stats, decisions);
         let is_unused = has_elapsed && progress == 0 && stats.probe_cycle == Some(Millis(0));
         self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets && !stats.awaits_step_faults;
-        // A member that does not get the necessary calls would wait forever, so it relies on the others.
-        let cannot_judge = stats.runs() == 0 || stats.awaits_refusal;
-        let has_passed_elsewhere = has_elapsed && decisions.passed_elsewhere && cannot_judge;
+        let is_over =
+            decisions.passed_elsewhere || now.since(self.entered_at) >= self.probation_length(stats);
         let is_accepted = decisions.accepts_differences();
         let differs_here = stats.differs == Certainty::Proven || stats.test_differences > 0;
         let differs = !is_accepted && (decisions.paused || differs_here);
         let next = match self.stage {
-            // The caller restores the previous version, and makes this one a paused candidate.
-            Probation if differs => return Some(RolloutStep::RollBack(RollbackReason::Mismatch)),
-            Probation if is_complete || has_passed_elsewhere => Active,
+            Probation if is_over && !self.awaits_confirmation(now, stats, decisions) => Active,
             Probation => return None,
             _ if decisions.activated => Probation,
             Paused if !is_accepted => return None,
@@ -328,6 +339,12 @@ impl Rollout {
         self.enter(now, next);
         self.entered_at = paused_at.unwrap_or(now);
         Some(RolloutStep::Enter(next))
+    }
+
+    /// Returns whether probation is prolonged for a suspicion. The calls that would decide may never come.
+    fn awaits_confirmation(&self, now: Millis, stats: &RolloutStats, decisions: RolloutDecisions) -> bool {
+        let limit = self.limits.probation + self.limits.stall_timeout;
+        self.has_suspicion(stats, decisions) && now.since(self.entered_at) < limit
     }
 
     const fn enter(&mut self, now: Millis, stage: RolloutStage) {

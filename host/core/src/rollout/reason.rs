@@ -30,7 +30,7 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// It differed from the previous version during probation, and is paused again.
+    /// A member of an earlier release reported a difference after the activation.
     #[error("its results differ from those of the previous version")]
     Mismatch,
     /// It is slow.

@@ -47,9 +47,6 @@ pub struct RolloutStats {
     pub test_differences: u64,
     /// Targets that this node probes, but on which the versions have not been compared.
     pub awaited_targets: u64,
-    /// Whether a validator in probation is yet to meet a content with errors.
-    /// One that checks nothing agrees on all others.
-    pub awaits_refusal: bool,
     /// Whether the first passing probe of a check is being recorded, or compared with its steps broken.
     pub awaits_step_faults: bool,
     /// For a health check: the longest interval of this node's targets, or zero if it has none.
@@ -71,7 +68,7 @@ impl RolloutStats {
         match failure {
             CallFailure::Trap => self.traps += 1,
             CallFailure::Timeout => self.timeouts += 1,
-            CallFailure::Invalid | CallFailure::Fault => self.faults += 1,
+            CallFailure::Invalid | CallFailure::Fault | CallFailure::OverLimit => self.faults += 1,
             CallFailure::Suspended => {}
         }
     }

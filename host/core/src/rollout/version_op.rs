@@ -184,7 +184,7 @@ impl DesiredPlugin {
             candidate.version.is(&id) && (is_approved || !self.review.is_empty())
         });
         if !is_repeated {
-            if self.is_open_to_veto() {
+            if self.is_unaccepted() {
                 self.unaccepted_serial = Some(self.active_serial);
             }
             // It is forgotten last.

@@ -93,21 +93,92 @@ fn an_unsigned_upload_does_not_reach_a_member_that_refuses_uploads() {
 }
 
 #[test]
-fn a_late_member_vetoes_an_unaccepted_version_whatever_was_installed_since() {
-    for (is_accepted, expected) in [(false, 0), (true, model::DIFFERING)] {
+fn a_returning_member_takes_the_active_version_whatever_it_has_seen() {
+    for has_paused in [false, true] {
         let mut cluster = Cluster::with_directories(false);
         cluster.copy_to_all(0);
+        cluster.copy(0, files(model::DIFFERING, 0));
+        // Its pause is then on its way to a leader.
+        (0..if has_paused { 2 } else { 0 }).for_each(|_| cluster.run(0));
         cluster.members[0].is_connected = false;
         cluster.copy(1, files(model::DIFFERING, 0));
         cluster.settle();
-        if is_accepted {
-            cluster.commit(&RowProposal::Rollout(PluginOp::Accept { serial: cluster.row().serial }));
-        }
-        cluster.copy(1, files(model::INVALID, 0));
-        cluster.settle();
         assert_eq!(cluster.running(), [Some(0), Some(model::DIFFERING), Some(model::DIFFERING)]);
         cluster.heal();
-        assert_eq!(cluster.running(), [Some(expected); 3]);
+        assert_eq!(cluster.running(), [Some(model::DIFFERING); 3]);
+    }
+}
+
+/// Each deployment overwrites the file of every member, while it runs or between a stop and a start.
+#[test]
+fn the_version_that_was_deployed_last_runs() {
+    for_seeds(|seed| {
+        let mut cluster = Cluster::with_directories(false);
+        cluster.seed(seed);
+        cluster.copy_to_all(0);
+        for _ in 0..12 {
+            let version = [0, 1, 2, 3, model::INVALID][cluster.random(5)];
+            let before = cluster.running();
+            let restarts = cluster.random(2) == 0;
+            for member in 0..3 {
+                cluster.copy(member, files(version, 0));
+                if restarts {
+                    cluster.restart(member, false);
+                }
+                for _ in 0..cluster.random(20) {
+                    let member = cluster.random(3);
+                    cluster.run(member);
+                }
+            }
+            cluster.settle();
+            let expected = if version == model::INVALID { before } else { vec![Some(version); 3] };
+            assert_eq!(cluster.running(), expected, "{:#?}", cluster.row());
+        }
+    });
+}
+
+#[test]
+fn the_previous_file_is_a_rollback_that_waits_for_its_guards() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.copy_to_all(0);
+    cluster.copy_to_all(1);
+    let serial = cluster.row().serial;
+    cluster.refuses_rollbacks = true;
+    cluster.copy_to_all(0);
+    cluster.restart(1, false);
+    cluster.settle();
+    assert_eq!(cluster.running(), [Some(1); 3]);
+    cluster.refuses_rollbacks = false;
+    cluster.settle();
+    assert_eq!((cluster.running(), cluster.row().serial), (vec![Some(0); 3], serial));
+}
+
+#[test]
+fn a_member_whose_deployment_lags_undoes_nothing() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.copy_to_all(0);
+    for (member, version) in [(0, 1), (0, 2), (1, 1), (1, 2)] {
+        cluster.copy(member, files(version, 0));
+        cluster.settle();
+        assert_eq!(cluster.running(), [Some(if member == 0 { version } else { 2 }); 3]);
+    }
+}
+
+#[test]
+fn a_file_at_a_start_replaces_a_missed_version_only_if_it_is_new_and_higher() {
+    for (file, expected) in [(0, 4), (2, 4), (3, 4), (5, 5)] {
+        let mut cluster = Cluster::with_directories(false);
+        cluster.copy_to_all(0);
+        cluster.copy_to_all(1);
+        cluster.members[0].is_connected = false;
+        for version in [3, 4] {
+            (1..3).for_each(|member| cluster.copy(member, files(version, 0)));
+            cluster.settle();
+        }
+        cluster.copy(0, files(file, 0));
+        cluster.restart(0, false);
+        cluster.heal();
+        assert_eq!(cluster.running(), [Some(expected); 3], "{file}");
     }
 }
 
@@ -193,7 +264,7 @@ fn a_provisional_lookup_yields_to_a_recorded_one_that_works() {
 }
 
 #[test]
-fn a_member_without_the_file_keeps_its_version_and_vetoes_when_the_file_arrives() {
+fn a_member_without_the_file_keeps_its_version_until_the_file_arrives() {
     let mut cluster = Cluster::new(3, FetchPolicy::Nothing, false);
     cluster.copy_to_all(0);
     cluster.copy(1, files(model::DIFFERING, 0));
@@ -202,9 +273,6 @@ fn a_member_without_the_file_keeps_its_version_and_vetoes_when_the_file_arrives(
     let obstacle = cluster.members[0].state.obstacle(cluster.row());
     assert_eq!(obstacle, Some(Obstacle::LacksActive(files(model::DIFFERING, 0).id())));
     cluster.copy_to_all(model::DIFFERING);
-    assert!(cluster.running() == [Some(0); 3] && cluster.row().review.is_paused());
-    cluster.commit(&RowProposal::Rollout(PluginOp::Accept { serial: cluster.row().serial }));
-    cluster.settle();
     assert_eq!(cluster.running(), [Some(model::DIFFERING); 3]);
 }
 
@@ -213,8 +281,10 @@ fn a_file_on_a_new_disk_is_activated_uncompared_only_if_no_member_has_a_version(
     let mut cluster = Cluster::new(3, FetchPolicy::Nothing, false);
     cluster.copy_to_all(0);
     for (member, running) in [(0, [None, Some(0), Some(0)]), (1, [None, None, Some(0)]), (2, [Some(1); 3])] {
-        cluster.copy(member, files(1, 0));
+        cluster.members[member].state.file = None;
         cluster.restart(member, true);
+        cluster.settle();
+        cluster.copy(member, files(1, 0));
         cluster.settle();
         assert_eq!(cluster.running(), running);
     }

@@ -2,8 +2,9 @@
 
 use muster_core::Millis;
 use muster_core::rollout::{
-    DesiredPlugin, Difference, FetchPolicy, LocalDecisions, MemberStep, MemberVersions, PluginDigests,
-    PluginOp, RowProposal, Trial, TrialRole, VersionId, VersionOp, apply_op, apply_version_op, share_version,
+    DesiredPlugin, Difference, FetchPolicy, GuardedOp, LocalDecisions, MemberStep, MemberVersions,
+    PluginDigests, PluginOp, Refusal, RowProposal, Trial, TrialRole, VersionId, VersionOp, apply_guarded_op,
+    apply_op, apply_version_op, share_version,
 };
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ pub(crate) const DIFFERING: u64 = 6;
 pub(crate) const INVALID: u64 = 7;
 const ROUND_TIME: Millis = Millis::from_secs(4);
 
-/// Returns the files of a version. The signature 0 is none.
+/// Returns the files of a version, which declares `number`. The signature 0 is none.
 pub(crate) fn files(number: u64, signature: u64) -> PluginDigests {
     let signature = (signature > 0).then(|| signature.to_string());
     PluginDigests { component: number.to_string(), manifest: "m".into(), signature }
@@ -45,12 +46,16 @@ pub(crate) struct Member {
     copied: BTreeSet<VersionId>,
     /// A file of which only a part has arrived.
     arriving: Option<PluginDigests>,
+    /// The index of the last row that it had before its latest start, and before it found its `start_file`.
+    left_at: usize,
 }
 
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
     /// If set, the only version of the lookup that finds members.
     pub(crate) fix: Option<PluginDigests>,
+    /// Whether the settings in use fail the guards of a rollback.
+    pub(crate) refuses_rollbacks: bool,
     log: Vec<DesiredPlugin>,
     /// The versions whose differences were reported and not accepted since, according to the operations.
     unaccepted: BTreeSet<VersionId>,
@@ -67,6 +72,7 @@ impl Cluster {
         Self {
             members: (0..size as u64).map(member).collect(),
             fix: None,
+            refuses_rollbacks: false,
             log: vec![DesiredPlugin::default()],
             unaccepted: BTreeSet::new(),
             random: 0,
@@ -100,6 +106,10 @@ impl Cluster {
             cluster.inherit(member, decisions, file);
         }
         cluster
+    }
+
+    pub(crate) fn seed(&mut self, seed: u64) {
+        self.random = seed;
     }
 
     /// Returns a number below `bound` (SplitMix64).
@@ -150,6 +160,7 @@ impl Cluster {
         state.shareable.insert(file.id());
         state.stored.retain(|stored| *stored != file);
         state.stored.push(file.clone());
+        state.start_file.take_if(|found| !file.is(found));
         state.file = Some(file);
     }
 
@@ -162,6 +173,7 @@ impl Cluster {
         let keeps_old = self.random(2) == 0;
         let member = &mut self.members[index];
         member.state.file.take_if(|_| !keeps_old);
+        member.state.start_file.take_if(|_| !keeps_old);
         member.arriving = Some(file);
     }
 
@@ -178,8 +190,10 @@ impl Cluster {
         let MemberVersions { node, fetches, takes_shared, is_lookup, file, .. } = old;
         member.state = MemberVersions { node, fetches, takes_shared, is_lookup, ..Default::default() };
         member.applied = if has_new_disk { 0 } else { member.applied.saturating_sub(lost) };
+        member.left_at = if has_new_disk { 0 } else { member.left_at };
         let state = &mut member.state;
         state.file.clone_from(&file);
+        state.start_file = file.as_ref().map(PluginDigests::id);
         state.stored.extend(file.clone());
         state.shareable.extend(file.as_ref().map(PluginDigests::id));
         if !has_new_disk {
@@ -190,6 +204,7 @@ impl Cluster {
             state.stored = old.stored;
             state.shareable = old.shareable;
             state.handled_file = old.handled_file;
+            state.mark = old.mark;
         }
         let is_open = state.running.is_none() || (is_lookup && state.is_provisional);
         if let Some(file) = file.filter(|file| is_open && number(&file.id()) != INVALID)
@@ -214,7 +229,10 @@ impl Cluster {
             9..=13 => self.members[member].is_connected = true,
             // A member needs the file of its lookup to start.
             24..=26 if !self.members[member].state.is_lookup => self.copy_part(member, version),
-            27 if !self.members[member].state.is_lookup => self.members[member].state.file = None,
+            27 if !self.members[member].state.is_lookup => {
+                self.members[member].state.file = None;
+                self.members[member].state.start_file = None;
+            }
             _ if !has_quorum => {}
             14 => self.commit(&RowProposal::Rollout(PluginOp::Accept { serial })),
             15 => self.commit(&RowProposal::Rollout(roll_back(serial))),
@@ -237,10 +255,18 @@ impl Cluster {
             RowProposal::Rollout(op) => apply_op(Some(&row), op),
             RowProposal::Version(op) => apply_version_op(Some(&row), op),
             RowProposal::Share(version) => share_version(Some(&row), version),
+            RowProposal::Guarded(op) => apply_guarded_op(Some(&row), op),
         };
         let Some(new) = new else { return };
         let candidate = new.candidate_files().map(PluginDigests::id);
-        match proposal {
+        if matches!(proposal, RowProposal::Guarded(_)) {
+            assert_eq!(
+                new.active_id(),
+                row.active_id(),
+                "a late result has undone an activation: {proposal:#?}"
+            );
+        }
+        match &proposal.clone().unguarded() {
             RowProposal::Rollout(PluginOp::Pause { .. }) if !new.review.accepted => {
                 self.unaccepted.extend(candidate)
             }
@@ -307,13 +333,36 @@ impl Cluster {
         self.continue_trial(index, &row);
         self.follow(index, &row);
         self.check(index, &row);
+        let proposal = self.members[index].state.next_proposal(&row);
+        proposal.iter().for_each(|proposal| self.check_start_file(index, &row, proposal));
         let member = &mut self.members[index];
-        member.in_flight = member.in_flight.take().or_else(|| member.state.next_proposal(&row));
+        member.in_flight = member.in_flight.take().or(proposal);
+        if member.state.is_current && member.state.start_file.is_none() {
+            member.left_at = member.applied;
+        }
+    }
+
+    /// Asserts that a file from before the start replaces no version that became active in the meantime.
+    fn check_start_file(&self, index: usize, row: &DesiredPlugin, proposal: &RowProposal) {
+        let Member { state, left_at, applied, .. } = &self.members[index];
+        let (Some(file), Some(active)) = (&state.start_file, row.active_id()) else { return };
+        let is_request = match proposal {
+            RowProposal::Version(VersionOp::Offer { version, .. }) => !row.knows(&version.id()),
+            RowProposal::Guarded(op) => matches!(op, GuardedOp::Request { .. }),
+            RowProposal::Rollout(op) => matches!(op, PluginOp::RollBack { by: None, .. }),
+            _ => false,
+        };
+        let missed = self.log.get(*left_at..=*applied).unwrap_or_default();
+        if is_request && missed.iter().any(|earlier| earlier.active_id() != row.active_id()) {
+            assert!(!row.knows(file) && number(file) > number(&active), "{proposal:#?} {state:#?} {row:#?}");
+        }
     }
 
     fn follow(&mut self, index: usize, row: &DesiredPlugin) {
         let state = &mut self.members[index].state;
-        for _ in 0..8 {
+        state.is_file_higher = None;
+        state.may_roll_back = None;
+        for _ in 0..10 {
             let Some(step) = state.next_step(row) else { return };
             match step {
                 MemberStep::Restore | MemberStep::Stop => {
@@ -329,7 +378,16 @@ impl Cluster {
                 }
                 MemberStep::Activate => state.trial.as_mut().unwrap().is_activated = true,
                 MemberStep::Discard => state.trial = None,
-                MemberStep::NoteFile => state.handled_file.clone_from(&state.file),
+                MemberStep::NoteFile => {
+                    state.handled_file.clone_from(&state.file);
+                    state.start_file = None;
+                }
+                MemberStep::NoteRow => state.mark = Some(row.mark()),
+                MemberStep::ReadVersions => {
+                    let declared = |files: &Option<PluginDigests>| number(&files.as_ref().unwrap().id());
+                    state.is_file_higher = Some(declared(&state.file) > declared(&row.active));
+                }
+                MemberStep::CheckRollback => state.may_roll_back = Some(!self.refuses_rollbacks),
             }
         }
         panic!("the steps do not end: {state:#?} {row:#?}");
@@ -363,13 +421,10 @@ impl Cluster {
         let differs =
             index == 0 && number(&trial.version) == DIFFERING && state.running.is_some() && !is_accepted;
         match trial.role {
-            TrialRole::Candidate(serial) if is_refused => state.refusal = Some(roll_back(serial)),
-            _ if is_refused => _ = state.failed.insert(trial.version),
-            TrialRole::Candidate(serial) | TrialRole::CatchUp(serial)
-                if differs && trial.is_activated && serial == row.active_serial && row.is_open_to_veto() =>
-            {
-                state.refusal = Some(row.veto(serial, state.node, differences(), String::new()));
+            TrialRole::Candidate(serial) if is_refused => {
+                state.refusal = Some(Refusal { serial, reason: String::new(), was_active: false });
             }
+            _ if is_refused => _ = state.failed.insert(trial.version),
             _ if trial.is_activated => {
                 if !state.is_provisional {
                     state.previous = state.running.take().map(Some);

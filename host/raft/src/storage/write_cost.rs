@@ -10,7 +10,7 @@ use muster_core::migration::MigrationChange;
 use muster_core::persist::{
     CHUNK_PAGE, ChangeCommand, Command, MetadataEdit, RowChange, RowKey, UploadOp, apply,
 };
-use muster_core::rollout::PluginOp;
+use muster_core::rollout::{GuardedOp, PluginOp};
 
 /// Bytes of the smallest page of the data file. Larger ones are powers of two.
 const PAGE: u64 = 4 << 10;
@@ -87,6 +87,9 @@ fn removes(command: &Command) -> bool {
             )
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
+        Command::GuardedPlugin { op, .. } => {
+            matches!(**op, GuardedOp::OnCandidate { op: PluginOp::RollBack { .. }, .. })
+        }
         Command::RecordItems(record) => record.holder.is_none(),
         Command::Access(op) | Command::AccessKeepingRoles(op) => matches!(
             **op,

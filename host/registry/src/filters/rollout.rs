@@ -9,7 +9,7 @@ use muster_core::naming::{InstanceQuery, Subscription};
 use muster_core::plugin::{PluginKind, Selection, Settings};
 use muster_core::{ClientId, Instance};
 use muster_protocols::grpc::GrpcServer;
-use muster_rollout::{CallInput, CallResult};
+use muster_rollout::CallInput;
 use muster_wasm::{FilterCall, PluginError, PluginVersion, PushFilter, SubscriberReads};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,8 +39,7 @@ impl PushFilters {
         let result = match trials.get(kind, name) {
             Some(trial) => {
                 let select = |version: PluginVersion| async move { version.select(call.clone()).await };
-                let effect = |selected: &Selected| CallResult::of_selection(call, instances, selected);
-                trial.supervise(true, select, effect).await.map(merge_reads)
+                trial.supervise(true, select).await
             }
             None => filter.select_inline(call.clone()).await,
         };

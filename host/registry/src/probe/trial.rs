@@ -17,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 /// Maximum number of extra comparisons after one probe.
 const MAX_EXTRA_COMPARISONS: usize = 16;
 
-/// A running trial, with its inactive version.
+/// A running trial, with its inactive version. In probation, that runs only after a malfunction.
 pub(super) struct Trial {
     pub(super) state: Arc<VersionTrial>,
     pub(super) other: CheckVersion,

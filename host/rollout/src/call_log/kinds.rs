@@ -1,6 +1,6 @@
 //! The properties that make the result of a call a new one, for each kind of plugin.
 
-use super::{CallClaim, CallLog, without_digits};
+use super::{CallClaim, CallLog, MAX_INPUT_BYTES, without_digits};
 use crate::call_input::CallInput;
 use crate::call_result::{delivery_kind, selection_kind};
 use muster_core::Instance;
@@ -9,8 +9,8 @@ use muster_core::naming::ProbeJob;
 use muster_core::plugin::{Descriptor, Outcome, Selection, Settings, Verdict};
 use muster_core::rollout::published_facts;
 use muster_wasm::{
-    CheckCall, Delivery, FilterCall, HookEvent, LookupCall, PluginError, PluginVersion, SimulatedReceiver,
-    SubscriberReads,
+    CheckCall, Delivery, FilterCall, FilterSubscriber, HookEvent, LookupCall, PluginError, PluginVersion,
+    SimulatedReceiver, SubscriberReads,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,7 +53,8 @@ impl CallLog {
             .then(|| self.keep(claim, job.checker.settings.clone(), input, is_confidential))
     }
 
-    /// Keeps the call of a filter if its result is new. `settings` are unresolved.
+    /// Keeps the call of a filter as a recent one, and for longer if its result is new.
+    /// `settings` are unresolved.
     pub fn keep_selection(
         &self,
         call: &FilterCall,
@@ -64,11 +65,22 @@ impl CallLog {
         let kind = result.as_ref().map(|(selection, _)| selection_kind(selection, instances.len()));
         let labels = result.as_ref().ok().map(|(_, reads)| &reads.labels);
         let shape = (instances.len().checked_ilog2(), instances.iter().all(|instance| instance.healthy));
+        let input = || CallInput::Filter {
+            service: call.service.clone(),
+            subscriber: call.subscriber.clone(),
+            instances: instances.into(),
+        };
         if let Some(claim) = self.claim(kind, &(settings, labels, shape), revision(version)) {
-            let service = call.service.clone();
-            let subscriber = call.subscriber.clone();
-            let input = CallInput::Filter { service, subscriber, instances: instances.into() };
-            self.keep(claim, settings.clone(), input, has_secret(version, settings));
+            self.keep(claim, settings.clone(), input(), has_secret(version, settings));
+        }
+        if let Ok(kind) = kind {
+            // Another version may read any attribute of the subscriber.
+            let FilterSubscriber { address, app, agent, labels } = &call.subscriber;
+            self.keep_recent(
+                kind,
+                &(&call.service, address, app, agent, labels),
+                (settings.clone(), input()),
+            );
         }
     }
 
@@ -104,7 +116,8 @@ impl CallLog {
         }
     }
 
-    /// Keeps the call of a validator if its errors are new. The content must be no secret.
+    /// Keeps the call of a validator as a recent one, and for longer if its errors are new.
+    /// The content must be no secret.
     pub fn keep_findings(
         &self,
         version: &Descriptor,
@@ -114,6 +127,11 @@ impl CallLog {
         let errors = result.iter().flatten().filter(|finding| finding.is_error);
         let errors: BTreeSet<_> = errors.map(|finding| without_digits(&finding.message)).collect();
         let kind = if errors.is_empty() { (Outcome::Passed, "valid") } else { (Outcome::Failed, "invalid") };
+        let size = input.content.len() + input.previous.as_ref().map_or(0, |previous| previous.len());
+        if result.is_ok() && size <= MAX_INPUT_BYTES {
+            let call = (Settings::new(), CallInput::Validator(input.clone()));
+            self.keep_recent(kind, &(&input.key, &input.content), call);
+        }
         let variant = (&input.settings, input.format, input.previous.is_some(), errors);
         if let Some(claim) = self.claim(result.as_ref().map(|_| kind), &variant, revision(version)) {
             self.keep(

@@ -1,13 +1,15 @@
-//! The real calls of a plugin that a node keeps: one for each kind of result.
+//! The real calls of a plugin that a node keeps: one for each kind of result, and the recent ones.
 //! A candidate is compared on them, so that it meets real failures and refusals even while there are none.
 
 mod kinds;
+mod recent;
 
 use crate::call_input::CallInput;
 use muster_core::plugin::{Outcome, Settings};
 use muster_core::rollout::fingerprint;
 use muster_wasm::PluginError;
 use parking_lot::Mutex;
+use recent::RecentCalls;
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -63,6 +65,7 @@ struct Slot {
 #[derive(Debug, Default)]
 pub struct CallLog {
     slots: Mutex<Vec<Slot>>,
+    recent: RecentCalls,
     is_unsaved: AtomicBool,
 }
 
@@ -129,7 +132,24 @@ impl CallLog {
         }
     }
 
-    /// Returns all calls, successes first.
+    /// Keeps a call among the recent ones, instead of an earlier one on the same `subject`.
+    fn keep_recent(
+        &self,
+        (outcome, code): (Outcome, &str),
+        subject: &impl Hash,
+        call: (Settings, CallInput),
+    ) {
+        let kind = CallClaim { outcome, code: code.to_owned(), variant: 0 };
+        let (settings, input) = call;
+        self.recent.push(fingerprint(subject), KeptCall { kind, settings, input, is_confidential: true });
+    }
+
+    /// Returns the calls on which a candidate is compared.
+    pub(crate) fn cases(&self) -> Vec<Arc<KeptCall>> {
+        [self.all(), self.recent.all()].concat()
+    }
+
+    /// Returns the call of each kind of result, successes first.
     pub(crate) fn all(&self) -> Vec<Arc<KeptCall>> {
         let mut all: Vec<_> = self.slots.lock().iter().filter_map(|slot| slot.call.clone()).collect();
         all.sort_by_key(|call| call.kind.outcome);
@@ -162,13 +182,9 @@ impl CallLog {
         *self.slots.lock() = calls.into_iter().take(MAX_CALLS).map(slot).collect();
     }
 
-    pub(crate) fn forget_failures(&self) {
-        self.slots.lock().retain(|slot| slot.kind.outcome != Outcome::Failed);
-        self.is_unsaved.store(true, Ordering::Relaxed);
-    }
-
     /// Forgets the calls that `is_stale`. Returns whether the calls have changed since the last time.
     pub(crate) fn sweep(&self, is_stale: impl Fn(&CallInput) -> bool) -> bool {
+        self.recent.forget(&is_stale);
         let stale: Vec<_> = self.all().into_iter().filter(|call| is_stale(&call.input)).collect();
         self.slots.lock().retain(|slot| stale.iter().all(|call| call.kind != slot.kind));
         self.is_unsaved.swap(false, Ordering::Relaxed) || !stale.is_empty()
@@ -239,6 +255,8 @@ mod tests {
         assert!(refuse(0, "repeated").contains("outdated"));
         let kept = refuse(1, "current");
         assert!(kept.contains("current") && !kept.contains("outdated"), "{kept}");
+        assert!(serde_json::json!(log.cases()).to_string().contains("repeated"), "it is a recent call");
+        assert!(!serde_json::json!(log.storable()).to_string().contains("repeated"));
     }
 
     #[test]

@@ -6,9 +6,9 @@ use crate::plugins::PluginIdentity;
 use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, SKIPPED_FILES, VersionsRequest};
 use bytes::Bytes;
 use muster_api::plugins::{
-    AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
-    PluginParams, PluginVersionList, PluginVersions, PromotePlugin, QuarantinePlugin, RemovePlugin,
-    RollBackPlugin, WithdrawPluginVersion,
+    AcceptPlugin, GetPluginPolicy, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins,
+    MemberPlugins, Plugin, PluginParams, PluginPolicy, PluginVersionList, PluginVersions, PromotePlugin,
+    QuarantinePlugin, RemovePlugin, RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::plugin::PluginKind;
@@ -27,6 +27,7 @@ const ELECTION_POLLS: u32 = 25;
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     route!(table, V3, ListPlugins => plugins);
     route!(table, V3, ListPluginVersions => async versions);
+    route!(table, V3, GetPluginPolicy => policy);
     route!(table, V3, InstallPlugin => async install);
     route!(table, V3, PromotePlugin => async promote);
     route!(table, V3, AcceptPlugin => async accept);
@@ -96,6 +97,27 @@ async fn cluster_versions(
     std::iter::once(local_entry).chain(others).collect()
 }
 
+fn policy(call: &HttpCall<'_, PluginApi>, _: GetPluginPolicy) -> Result<PluginPolicy, ApiError> {
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, "*"))?;
+    let settings = call.app.context.settings.load();
+    let trust = trust::TrustPolicy::from_settings(&settings);
+    Ok(PluginPolicy {
+        accepts_uploads: trust.accepts_installations(),
+        accepts_unsigned_uploads: trust.accepts_unsigned_installations(),
+        accepts_unsigned_files: trust.accepts_unsigned_files(),
+        directory: settings.plugins.directory.as_ref().map(|path| path.display().to_string()),
+    })
+}
+
+fn own_manifest(wasm: &[u8]) -> Result<Bytes, ApiError> {
+    let manifest = trust::own_manifest(wasm).map_err(|error| ApiError::illegal(error.to_string()))?;
+    manifest.ok_or_else(|| {
+        ApiError::illegal(
+            "the component contains no manifest; send its NAME.toml too, or run `muster plugin embed` on it",
+        )
+    })
+}
+
 async fn install(
     call: &HttpCall<'_, PluginApi>,
     request: InstallPlugin,
@@ -107,16 +129,22 @@ async fn install(
     }
     // A blank signature file is not the same as none.
     let signature = call.params.raw("signature").map(|text| Bytes::copy_from_slice(text.as_bytes()));
-    let files = trust::Package {
-        wasm: Bytes::copy_from_slice(call.body),
-        manifest: request.manifest.0.into(),
-        signature,
+    let wasm = Bytes::copy_from_slice(call.body);
+    let manifest = match request.manifest {
+        Some(manifest) => manifest.0.into(),
+        None => own_manifest(&wasm)?,
     };
+    let files = trust::Package { wasm, manifest, signature };
     let package =
         PluginPackage::new("API".into(), files).map_err(|error| ApiError::illegal(error.to_string()))?;
     let identity = package.component.identity();
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
     let digests = package.digests();
+    let row = call.app.context.desired.get(&identity).unwrap_or_default();
+    if row.previous.iter().any(|previous| previous.is(&digests.id())) {
+        // If it has just been copied, that is a rollback, which a rollout must not overtake.
+        call.app.rollouts.await_copied_files().await;
+    }
     let install =
         || RolloutRequest::Install { package: Box::new(package.clone()), approved: request.approve.clone() };
     match execute(call.app, identity.clone(), install()).await {
@@ -140,11 +168,11 @@ async fn promote(call: &HttpCall<'_, PluginApi>, request: PromotePlugin) -> Resu
         "active" => true,
         other => return Err(ApiError::illegal(format!("to: must be next or active, is {other:?}"))),
     };
-    submit(call, request.plugin, RolloutRequest::Promote { to_active }).await
+    submit(call, request.plugin, RolloutRequest::Promote { to_active, digest: request.digest }).await
 }
 
 async fn accept(call: &HttpCall<'_, PluginApi>, request: AcceptPlugin) -> Result<String, ApiError> {
-    submit(call, request.plugin, RolloutRequest::Accept).await
+    submit(call, request.plugin, RolloutRequest::Accept(request.digest)).await
 }
 
 async fn roll_back(call: &HttpCall<'_, PluginApi>, request: RollBackPlugin) -> Result<String, ApiError> {
@@ -172,9 +200,11 @@ async fn submit(
     request: RolloutRequest,
 ) -> Result<String, ApiError> {
     call.authorize(ResourceRef::global(ResourceKind::Plugins, &plugin.name))?;
-    if matches!(request, RolloutRequest::Accept | RolloutRequest::Promote { .. }) {
+    if let RolloutRequest::Accept(digest) | RolloutRequest::Promote { digest, .. } = &request {
         call.app.rollouts.await_copied_files().await;
-        ensure_no_skipped_successor(call, &plugin.name, &request).await?;
+        if digest.is_none() {
+            ensure_no_skipped_successor(call, &plugin.name, &request).await?;
+        }
     }
     let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
     execute(call.app, identity, request).await?;
@@ -189,7 +219,7 @@ async fn ensure_no_skipped_successor(
 ) -> Result<(), ApiError> {
     let local = call.app.plugin_status.versions(Some(name));
     let mut rollouts = local.iter().filter_map(|plugin| plugin.rollout.as_ref());
-    if rollouts.all(|rollout| rollout.accepted && matches!(request, RolloutRequest::Accept)) {
+    if rollouts.all(|rollout| rollout.accepted && matches!(request, RolloutRequest::Accept(_))) {
         return Ok(());
     }
     for member in cluster_versions(call, Some(name.to_owned()), local).await {

@@ -3,8 +3,8 @@
 //! Startup, the lookup switch, `muster check-config` and `muster plugin list` all use [`PluginSelection`], so
 //! they agree.
 //!
-//! - The recorded version stays active, even without its file. Another version in `plugins.directory` goes
-//!   through a rollout.
+//! - The recorded version stays active, even without its file. The rollout task decides later what
+//!   another version in `plugins.directory` asks for.
 //! - Without one, a file runs provisionally if it is new to the node, or if the settings name its plugin.
 //! - An unusable or untrusted file is skipped. That is an error only if the settings name its plugin.
 
@@ -92,6 +92,7 @@ impl PluginSelection {
             let version = digests.id();
             let entry = selection.store.entry(identity);
             entry.add_files(digests, VersionOrigin::of_file(package, &trust, settings.is_clustered()));
+            entry.find_at_start(version.clone());
             if entry.active.as_ref() == Some(&version) {
                 continue;
             }
@@ -138,8 +139,8 @@ impl PluginSelection {
             if self.store.get(identity).is_some_and(is_waiting) {
                 tracing::warn!(
                     path = %package.component.origin.display(),
-                    "starting with the recorded version; this file gets a rollout afterwards. Use its new \
-                     settings only once it is active"
+                    "starting with the recorded version; the cluster decides on this file afterwards. Use \
+                     its new settings only once it is active"
                 );
             }
         }

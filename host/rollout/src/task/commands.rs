@@ -3,6 +3,7 @@
 use super::RolloutTask;
 use super::proposals::Proposal;
 use crate::RolloutError;
+use crate::candidate::RollbackCheck;
 use crate::handle::{RolloutCommand, RolloutRequest};
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
@@ -34,8 +35,14 @@ impl RolloutTask {
         let rollout = |op: Option<PluginOp>| op.map(RowProposal::Rollout);
         let change = match request {
             RolloutRequest::Install { package, approved } => self.install(&package, approved).await.map(Some),
-            RolloutRequest::Promote { to_active } => self.promote(&identity, &row, to_active).map(rollout),
-            RolloutRequest::Accept => self.accept(&identity, &row).map(rollout),
+            RolloutRequest::Promote { to_active, digest } => {
+                ensure_latest(&identity, &row, digest.as_deref())
+                    .and_then(|()| self.promote(&identity, &row, to_active))
+                    .map(rollout)
+            }
+            RolloutRequest::Accept(digest) => ensure_latest(&identity, &row, digest.as_deref())
+                .and_then(|()| self.accept(&identity, &row))
+                .map(rollout),
             RolloutRequest::RollBack(digest) => self.roll_back(&identity, &row, digest).await.map(rollout),
             RolloutRequest::Remove => self.remove(&identity, &row).map(Some),
             RolloutRequest::SetDisabled(disabled) => {
@@ -63,6 +70,13 @@ impl RolloutTask {
         approved: Option<String>,
     ) -> Result<RowProposal, RolloutError> {
         let identity = package.component.identity();
+        // A rollout would fail too, and would end the file's request.
+        let check = self.plugins.get(&identity).and_then(|plugin| plugin.rollback_check.as_ref());
+        if let Some(RollbackCheck { file, refusal: Some(reason), .. }) = check
+            && package.digests().is(file)
+        {
+            return Err(RolloutError::RollbackRefused { name: identity.1, reason: reason.clone() });
+        }
         let version = match self.check_admissible(package, VersionOrigin::Installed) {
             Ok(()) => self.store_package(package, VersionOrigin::Installed).await?,
             // An untrusted upload may still select an identical file in this node's directory.
@@ -154,28 +168,20 @@ impl RolloutTask {
         row: &DesiredPlugin,
         digest: &str,
     ) -> Result<VersionId, RolloutError> {
-        let (component, manifest) = digest.split_once('-').unwrap_or((digest, ""));
         let histories = self.plugin(identity).history.all();
         let all = row
             .versions()
             .map(PluginDigests::id)
             .chain(histories.iter().map(|history| history.digests.clone()));
-        let mut found: BTreeSet<_> = all
-            .filter(|version| {
-                version.component.starts_with(component) && version.manifest.starts_with(manifest)
-            })
-            .collect();
+        let mut found: BTreeSet<_> = all.filter(|version| has_digest(version, digest)).collect();
         let name = identity.1.clone();
-        if found.len() > 1 && component.len() >= MIN_DIGITS {
+        if found.len() > 1 {
             return Err(RolloutError::AmbiguousVersion {
                 name,
                 choices: found.iter().map(ToString::to_string).collect(),
             });
         }
-        found
-            .pop_first()
-            .filter(|_| component.len() >= MIN_DIGITS)
-            .ok_or(RolloutError::UnknownDigest { name })
+        found.pop_first().ok_or(RolloutError::UnknownDigest { name })
     }
 
     fn remove(&self, identity: &PluginIdentity, row: &DesiredPlugin) -> Result<RowProposal, RolloutError> {
@@ -194,6 +200,30 @@ impl RolloutTask {
             return Err(RolloutError::Unknown { name: identity.1.clone(), kind: Some(identity.0) });
         }
         Ok(Some(PluginOp::SetDisabled { disabled }))
+    }
+}
+
+/// Returns whether `digest`, as `COMPONENT` or `COMPONENT-MANIFEST`, abbreviates `version`.
+fn has_digest(version: &VersionId, digest: &str) -> bool {
+    let (component, manifest) = digest.split_once('-').unwrap_or((digest, ""));
+    component.len() >= MIN_DIGITS
+        && version.component.starts_with(component)
+        && version.manifest.starts_with(manifest)
+}
+
+/// Checks that a decision is about the candidate, or about the active version if there is none.
+fn ensure_latest(
+    identity: &PluginIdentity,
+    row: &DesiredPlugin,
+    digest: Option<&str>,
+) -> Result<(), RolloutError> {
+    let Some(digest) = digest else { return Ok(()) };
+    let name = identity.1.clone();
+    match row.candidate_files().map(PluginDigests::id) {
+        Some(candidate) if has_digest(&candidate, digest) => Ok(()),
+        Some(candidate) => Err(RolloutError::OtherCandidate { name, candidate }),
+        None if row.active_id().is_some_and(|active| has_digest(&active, digest)) => Ok(()),
+        None => Err(RolloutError::NoCandidate { name }),
     }
 }
 

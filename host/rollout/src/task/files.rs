@@ -124,6 +124,13 @@ impl RolloutTask {
                 Err(error) => watcher.skip(&path, &error),
             }
         }
+        for (identity, plugin) in &self.plugins {
+            let file = plugin.file.as_ref().map(PluginDigests::id);
+            let is_known = file.is_some() || watcher.has_read_all();
+            if is_known && self.store.get(identity).is_some_and(|entry| entry.start_file.is_some()) {
+                self.store.entry(identity).start_file.take_if(|found| Some(&*found) != file.as_ref());
+            }
+        }
         self.shared.0.directory.store(Arc::new(watcher.status()));
         self.watcher = Some(watcher);
     }

@@ -307,21 +307,19 @@ impl RolloutTask {
             let active_files = entry.iter().flat_map(|entry| {
                 entry.trusted().filter(|files| entry.active.iter().any(|active| files.digests.is(active)))
             });
-            let ignored_file =
-                entry.filter(|entry| entry.is_file_ignored).and_then(|entry| entry.handled_file.as_ref());
             RolloutView {
                 kind: identity.0,
                 name: identity.1.clone(),
                 presence: plugin.presence,
                 active: entry.and_then(|entry| entry.active.clone()),
                 previous: entry.and_then(|entry| entry.previous.clone()),
+                latest: row.latest_version(),
                 has_previous: entry.is_some_and(|entry| entry.has_previous),
                 was_previous_quarantined: entry
                     .is_some_and(|entry| entry.has_previous && entry.was_previous_quarantined),
                 signatures: active_files.filter_map(|files| files.digests.signature.clone()).collect(),
                 obstacle: plugin.obstacle.clone(),
-                ignored_file: ignored_file
-                    .map(|file| (file.id(), row.previous.iter().any(|previous| previous.is(&file.id())))),
+                ignored_file: self.ignored_file(identity, &row),
                 disabled: entry.is_some_and(|entry| entry.disabled),
                 candidate: plugin.candidate.as_ref().map(LocalCandidate::view),
                 rolled_back: plugin.rolled_back().to_vec(),
@@ -335,6 +333,7 @@ impl RolloutTask {
 
 mod calls;
 mod commands;
+mod file_requests;
 mod files;
 mod prepare;
 mod presence;

@@ -9,10 +9,8 @@ use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
 use crate::validation::PluginUsers;
 use crate::version_store::signing_statement;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    DesiredPlugin, PluginDigests, RollbackReason, Rollout, RolloutDecisions, RolloutStage, TrialRole,
-    VersionId,
+    DesiredPlugin, RollbackReason, Rollout, RolloutDecisions, RolloutStage, TrialRole, VersionId,
 };
 use muster_trust::{self as trust, Capabilities, NotApproved};
 use muster_wasm::{PluginInfo, PluginManifest, PluginVersion};
@@ -41,10 +39,8 @@ impl RolloutTask {
         let date = self.context.clock.date();
         let arrival = self.arrival_event(identity, row, &digests, role);
         let plugin = self.plugin(identity);
-        // After a restart, or a pause in probation, the history goes on.
-        let history = &plugin.history;
-        let is_resumed =
-            history.is_unfinished(&digests) || (!row.review.is_empty() && history.contains(&digests));
+        // After a restart, the history goes on.
+        let is_resumed = plugin.history.is_unfinished(&digests);
         if !is_resumed || matches!(arrival, HistoryEvent::Installed(_) | HistoryEvent::CaughtUp) {
             plugin.history.begin(&digests, date, arrival);
         }
@@ -59,7 +55,7 @@ impl RolloutTask {
     ) -> LocalCandidate {
         self.serial += 1;
         // Calls look for a trial only if they are kept.
-        let calls = self.shared.0.trials.keep_calls(identity);
+        self.shared.0.trials.keep_calls(identity);
         LocalCandidate {
             serial: self.serial,
             digests,
@@ -68,7 +64,6 @@ impl RolloutTask {
             differences: Vec::new(),
             tests: (0, 0),
             targets: None,
-            validations: (identity.0 == PluginKind::ConfigValidator).then_some(calls),
             step_faults: StepFaults::Settled,
             rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
             version: None,
@@ -85,18 +80,13 @@ impl RolloutTask {
     pub(super) async fn finish_step(&mut self, FinishedStep { identity, serial, result }: FinishedStep) {
         let now = self.context.clock.now();
         let is_reserved = self.is_reserved(&identity);
-        let unreviewed = self.unreviewed(&identity);
         let Some(candidate) = self.candidate(&identity).filter(|candidate| candidate.serial == serial) else {
             return;
         };
         let next = match result {
-            Err(message) => {
-                // A failed validation counts for all members, as it would have before.
-                // Other failures are this member's.
-                let failing = unreviewed.filter(|_| candidate.rollout.stage() == RolloutStage::Compiled);
-                candidate.role = failing.map_or(candidate.role, TrialRole::Candidate);
-                Err(message)
-            }
+            // A comparison that the activation has overtaken no longer counts.
+            Err(_) if candidate.rollout.stage() == RolloutStage::Probation => Ok(None),
+            Err(message) => Err(message),
             // The member that received the version may have different settings.
             Ok(StepOutput::Verified(_)) if is_reserved => {
                 Err(RolloutError::Bundled { name: identity.1.clone() }.to_string())
@@ -109,7 +99,7 @@ impl RolloutTask {
                 candidate.rollout.prepared(now, RolloutStage::Compiled);
                 candidate.version = Some(version.clone());
                 let trial = (candidate.digests.clone(), candidate.role);
-                self.validation_step(&identity, version, trial, unreviewed.is_some()).await.map(Some)
+                self.validation_step(&identity, version, trial).await.map(Some)
             }
             Ok(StepOutput::Validated(comparison, targets)) => {
                 // A version that is active already has no shadow stage.
@@ -117,16 +107,7 @@ impl RolloutTask {
                 candidate.rollout.validated(now, targets.is_some());
                 candidate.targets = targets;
                 comparison.iter().for_each(|comparison| candidate.add_comparison(comparison));
-                if let Some(serial) = unreviewed {
-                    // Its differences count for all members, also those that show during probation.
-                    candidate.role = TrialRole::Candidate(serial);
-                    candidate.decisions.activated = true;
-                }
-                let differs = unreviewed.is_some() && !candidate.differences.is_empty();
                 self.record(&identity, HistoryEvent::Validated(comparison));
-                if differs {
-                    self.fail(&identity, RollbackReason::Mismatch).await;
-                }
                 Ok(None)
             }
             Ok(StepOutput::Compared(comparison)) => {
@@ -148,24 +129,12 @@ impl RolloutTask {
         self.reconcile(&identity).await;
     }
 
-    /// Returns the serial of the version that this node is catching up with, if its differences would still
-    /// stop it.
-    fn unreviewed(&mut self, identity: &PluginIdentity) -> Option<u64> {
-        let TrialRole::CatchUp(serial @ 1..) = self.candidate(identity)?.role else { return None };
-        let row = self.context.desired.get(identity)?;
-        let entry = self.store.get(identity).filter(|entry| !entry.is_provisional)?;
-        let follows_own = entry.active == row.previous.as_ref().map(PluginDigests::id);
-        let is_open = row.active_serial == serial && row.is_open_to_veto();
-        (follows_own && is_open && self.incumbent(identity).is_some()).then_some(serial)
-    }
-
     /// Returns the step that validates a compiled version, or the reason for refusing it.
     async fn validation_step(
         &mut self,
         identity: &PluginIdentity,
         version: PluginVersion,
         (digests, role): (VersionId, TrialRole),
-        is_unreviewed: bool,
     ) -> Result<PreparationStep, String> {
         let users = self.users(identity);
         match role {
@@ -173,8 +142,6 @@ impl RolloutTask {
             TrialRole::CatchUp(_) if self.is_provisional_lookup(identity) => {
                 return Ok(PreparationStep::TakeOver(version));
             }
-            // It was approved at installation, but the other members do not have this one's calls.
-            TrialRole::CatchUp(_) if is_unreviewed => {}
             TrialRole::CatchUp(_) => return Ok(PreparationStep::CatchUp(version, users)),
             TrialRole::Candidate(_) => {
                 self.check_upgrade(identity, &version, &digests).map_err(|refused| refused.to_string())?
@@ -185,7 +152,7 @@ impl RolloutTask {
             // A quarantined version gives no live verdicts, but a copy of it can run the test cases.
             let active = self.store.get(identity).and_then(|entry| entry.active.as_ref());
             incumbent = self.load(identity, active).await.ok().or(incumbent);
-        } else if !is_unreviewed {
+        } else {
             self.defer_step_faults(identity, &version, &users);
         }
         Ok(PreparationStep::Validate(version, incumbent, users))
@@ -221,7 +188,7 @@ impl RolloutTask {
 
     pub(super) fn users(&self, identity: &PluginIdentity) -> PluginUsers {
         let RolloutContext { registry, settings, configs, .. } = &self.context;
-        let mut users = PluginUsers::new(self.shared.0.trials.keep_calls(identity).all(), configs.clone());
+        let mut users = PluginUsers::new(self.shared.0.trials.keep_calls(identity).cases(), configs.clone());
         let switched = registry.switched_lookup();
         users.collect(identity, &**registry, switched.as_deref().unwrap_or(&self.lookup), &settings.load());
         users

@@ -6,7 +6,7 @@ use crate::plugins::PluginIdentity;
 use crate::preparation::PreparationStep;
 use crate::report::{PLUGIN_VERSIONS, VersionsRequest};
 use futures_util::future::{FutureExt as _, join_all};
-use muster_api::plugins::{PluginHistoryEntry, PluginVersions};
+use muster_api::plugins::PluginVersions;
 use muster_cluster::MemberLinks;
 use muster_core::cluster::NodeId;
 use muster_core::rollout::{Rollout, TrialRole, VersionId};
@@ -67,13 +67,11 @@ async fn has_passed_elsewhere(
     let request = VersionsRequest { name: Some(name.clone()) };
     let ask = |id| links.request::<Vec<PluginVersions>>(NodeId(id), PLUGIN_VERSIONS, &request, ASK_INTERVAL);
     let responses = join_all(links.connected().into_iter().map(ask).collect::<Vec<_>>()).await;
-    // Older releases end probation by time, and count no calls.
-    let is_proof = |entry: &PluginHistoryEntry| {
-        entry.code.as_deref() == Some("probation-passed") && entry.values.calls.is_some()
-    };
     let plugins = responses.iter().flatten().flatten().filter(|plugin| plugin.kind == kind.world());
     plugins.filter_map(|plugin| plugin.versions.first()).any(|active| {
+        let codes = active.story.iter().flatten().rev().filter_map(|entry| entry.code.as_deref());
+        let mut since_activation = codes.take_while(|code| *code != "activated");
         active.has_digests(&digests.component, &digests.manifest)
-            && active.story.iter().flatten().any(is_proof)
+            && since_activation.any(|code| code == "probation-passed")
     })
 }

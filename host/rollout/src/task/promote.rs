@@ -72,7 +72,7 @@ impl RolloutTask {
         }
     }
 
-    /// Makes the calls of the plugin compare the candidate with `baseline`, the version that it replaces.
+    /// Makes the calls of the plugin try the candidate against `baseline`, the version that it replaces.
     pub(super) fn start_trial(
         &mut self,
         identity: &PluginIdentity,
@@ -99,6 +99,9 @@ impl RolloutTask {
     async fn activate(&mut self, identity: &PluginIdentity) {
         let is_provisional = self.store.entry(identity).is_provisional;
         let is_file = self.candidate(identity).is_some_and(|candidate| candidate.role == TrialRole::File);
+        let is_supervised = self
+            .candidate(identity)
+            .is_some_and(|candidate| matches!(candidate.role, TrialRole::Candidate(_)));
         // A provisional version is neither supervised, nor one to go back to.
         let incumbent = self.incumbent(identity).filter(|_| !is_provisional && !is_file);
         let Some(candidate) = self.candidate(identity) else { return };
@@ -107,7 +110,8 @@ impl RolloutTask {
         let is_accepted = candidate.effective_decisions().accepts_differences();
         candidate.decisions.passed_elsewhere = false;
         let was_quarantined = incumbent.as_ref().is_some_and(|old| old.info().state != PluginState::Ready);
-        let previous = self.switch(identity, &version, incumbent.clone()).await;
+        let baseline = incumbent.filter(|_| is_supervised);
+        let previous = self.switch(identity, &version, baseline.clone()).await;
         let previous = previous.filter(|_| self.has_recorded_version(identity));
         let entry = self.store.entry(identity);
         if is_provisional {
@@ -130,9 +134,9 @@ impl RolloutTask {
         let version = info.version;
         let sha256 = info.inspection.sha256;
         tracing::info!(plugin = identity.1, version, sha256, "new version is active");
-        match incumbent {
+        match baseline {
             Some(_) => self.watch_members(identity),
-            // No version could take over from a first one.
+            // No version could take over from a first one, and the others have supervised a missed one.
             None => self.end_probation(identity).await,
         }
     }

@@ -8,7 +8,7 @@ use crate::plugins::PluginIdentity;
 use crate::registry::RolloutRegistry;
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
-use muster_core::persist::Command;
+use muster_core::persist::{Command, MAX_COMMAND_LEVEL};
 use muster_core::rollout::{PluginOp, Promotion, RowProposal, VersionOp};
 use muster_raft::{AuditContext, ProposeError, Store};
 
@@ -61,14 +61,17 @@ impl Proposal {
                 RowProposal::Share(version) => {
                     Command::SharePlugin { kind, name, version: Box::new(version) }
                 }
+                RowProposal::Guarded(op) => Command::GuardedPlugin { kind, name, op: Box::new(op) },
             };
             store.execute::<()>(command).await
         };
         if let RowProposal::Rollout(PluginOp::Promote { serial, to: Promotion::Active }) = self.change {
-            // Unlike the promotion, this is still stored during probation.
+            // Unlike the promotion, this is still stored after the activation, where it stops the late pause
+            // of a member that is not upgraded.
             execute(RowProposal::Rollout(PluginOp::Accept { serial })).await?;
         }
-        execute(self.change.clone()).await
+        let is_upgraded = store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok();
+        execute(if is_upgraded { self.change.clone() } else { self.change.clone().unguarded() }).await
     }
 }
 

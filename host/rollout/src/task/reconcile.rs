@@ -8,7 +8,7 @@ use crate::report::member_name;
 use crate::status::MembersView;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, TrialRole,
+    DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, RolloutStage, TrialRole,
 };
 use muster_raft::RaftRole;
 use std::collections::BTreeSet;
@@ -54,6 +54,7 @@ impl RolloutTask {
         let row = self.context.desired.get(identity).unwrap_or_default();
         self.observe_cluster();
         self.expire_failures(identity, &row);
+        self.expire_rollback_check(identity, &row);
         // Steps come first, so that no version which the row has dropped is advanced.
         self.take_steps(identity, &row).await;
         self.share_decisions(identity, &row);
@@ -61,7 +62,7 @@ impl RolloutTask {
         self.take_steps(identity, &row).await;
         self.follow_quarantine(identity, &row).await;
 
-        let member = self.member(identity);
+        let member = self.member(identity, &row);
         member.files_to_fetch(&row).for_each(|files| self.fetch(identity, files));
         self.propose(identity, member.next_proposal(&row));
         self.update_notices(identity, &row, &member).await;
@@ -106,7 +107,7 @@ impl RolloutTask {
         self.store.get(identity).is_some_and(|entry| entry.is_provisional) && self.is_lookup(identity)
     }
 
-    pub(super) fn member(&mut self, identity: &PluginIdentity) -> MemberVersions {
+    pub(super) fn member(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) -> MemberVersions {
         let now = self.context.clock.now();
         let entry = self.store.get(identity).cloned().unwrap_or_default();
         let is_bundled = self.bundled.contains(identity);
@@ -119,6 +120,9 @@ impl RolloutTask {
         let plugin = self.plugins.entry(identity.clone()).or_default();
         let from_directory = entry.trusted().filter(|files| files.origin == VersionOrigin::Directory);
         let from_directory = from_directory.map(|files| &files.digests).chain(&plugin.file);
+        let declared = plugin.declared.as_ref().filter(|([file, active], _)| {
+            plugin.file.iter().any(|own| own.is(file)) && row.active.iter().any(|own| own.is(active))
+        });
         MemberVersions {
             node: self.cluster.node,
             shareable: from_directory
@@ -133,6 +137,10 @@ impl RolloutTask {
             unavailable: plugin.unavailable.clone(),
             file: plugin.file.clone(),
             handled_file: entry.handled_file,
+            start_file: entry.start_file,
+            mark: entry.mark,
+            is_file_higher: declared.map(|(_, is_higher)| *is_higher),
+            may_roll_back: plugin.rollback_check.as_ref().map(|check| check.refusal.is_none()),
             trial: plugin.candidate.as_ref().map(LocalCandidate::summary),
             refusal: plugin.refusal.clone(),
             failed: plugin.failed.clone(),
@@ -152,7 +160,7 @@ impl RolloutTask {
 
     async fn take_steps(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         for _ in 0..MAX_STEPS {
-            let Some(step) = self.member(identity).next_step(row) else { return };
+            let Some(step) = self.member(identity, row).next_step(row) else { return };
             match step {
                 MemberStep::Restore => self.leave_withdrawn(identity, row).await,
                 MemberStep::Stop => self.stop(identity, row).await,
@@ -163,9 +171,16 @@ impl RolloutTask {
                 MemberStep::NoteFile => {
                     let file = self.plugin(identity).file.clone();
                     let entry = self.store.entry(identity);
-                    entry.handled_file = file;
-                    entry.is_file_ignored = !is_in_use(row, entry.handled_file.as_ref());
+                    entry.start_file = None;
+                    if entry.handled_file != file {
+                        entry.is_file_ignored = !is_in_use(row, file.as_ref());
+                        entry.handled_file = file;
+                    }
+                    self.plugin(identity).rollback_check = None;
                 }
+                MemberStep::NoteRow => self.store.entry(identity).mark = Some(row.mark()),
+                MemberStep::ReadVersions => self.read_versions(identity, row).await,
+                MemberStep::CheckRollback => self.check_rollback(identity, row).await,
             }
             self.save().await;
         }
@@ -173,6 +188,10 @@ impl RolloutTask {
 
     fn follow_activation(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         let Some(candidate) = self.candidate(identity) else { return };
+        if candidate.rollout.stage() == RolloutStage::Compiled {
+            // Its comparison is under way, but no longer counts. The next step starts over without one.
+            return self.drop_trial(identity);
+        }
         candidate.decisions.activated = true;
         if candidate.rollout.stage().is_preparing() {
             // The other members have not waited for this one.
@@ -254,8 +273,10 @@ impl RolloutTask {
         let waiting = self.cluster.progress(row).map(|progress| progress.waiting).unwrap_or_default();
         let waiting: Vec<_> = waiting.into_iter().map(|id| member_name(&members, id)).collect();
         let awaited = if row.review.is_paused() {
+            let arguments = format!("{name} --digest {version}");
             format!(
-                "an operator's decision: `muster plugin accept {name}` or `muster plugin rollback {name}`"
+                "an operator's decision: `muster plugin accept {arguments}` or \
+                 `muster plugin rollback {arguments}`"
             )
         } else if waiting.is_empty() {
             format!("comparisons; see `muster plugin status {name}`")

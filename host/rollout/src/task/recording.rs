@@ -43,9 +43,9 @@ impl RolloutTask {
                 return None;
             }
             RolloutRequest::RunFile(_) => return None,
-            RolloutRequest::Promote { to_active: false } => OperatorAction::Promote,
-            RolloutRequest::Promote { to_active: true } => OperatorAction::Activate,
-            RolloutRequest::Accept => OperatorAction::Accept,
+            RolloutRequest::Promote { to_active: false, .. } => OperatorAction::Promote,
+            RolloutRequest::Promote { to_active: true, .. } => OperatorAction::Activate,
+            RolloutRequest::Accept(_) => OperatorAction::Accept,
             RolloutRequest::RollBack(_) | RolloutRequest::Remove => OperatorAction::RollBack,
             RolloutRequest::SetDisabled(true) => OperatorAction::Quarantine,
             RolloutRequest::SetDisabled(false) => OperatorAction::Release,

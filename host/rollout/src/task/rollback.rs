@@ -8,10 +8,9 @@ use crate::history::HistoryEvent;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::format_error_chain;
 use crate::status::RollbackRecord;
-use crate::version_store::signing_statement;
 use muster_core::Millis;
 use muster_core::rollout::{
-    DesiredPlugin, PluginDigests, PluginOp, RollbackReason, RolloutStage, TrialRole, VersionId,
+    DesiredPlugin, PluginDigests, Refusal, RollbackReason, RolloutStage, TrialRole, VersionId,
 };
 use muster_wasm::PluginVersion;
 use std::sync::atomic::Ordering;
@@ -20,17 +19,15 @@ use std::sync::atomic::Ordering;
 const TAKEOVER_INTERVAL: Millis = Millis::from_secs(60);
 
 impl RolloutTask {
-    /// Rolls back a candidate that has failed on this node, and arranges for the other members to follow. One
-    /// that has only turned out to differ during probation becomes a paused candidate.
+    /// Rolls back a candidate that has failed on this node, and arranges for the other members to follow.
     pub(super) async fn fail(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
         let now = self.context.clock.now();
-        let node = self.cluster.node;
         let is_provisional = self.is_provisional_lookup(identity);
         let Some(candidate) = self.candidate(identity) else { return };
         let role = candidate.role;
         let digests = candidate.digests.clone();
         let example = failure_record(candidate, reason.clone(), now).example;
-        let differences = (reason == RollbackReason::Mismatch).then(|| candidate.differences.clone());
+        let was_active = candidate.rollout.stage() == RolloutStage::Probation;
         if is_provisional && matches!(role, TrialRole::CatchUp(_)) {
             tracing::warn!(plugin = identity.1, %reason, "the recorded lookup cannot take over");
             self.plugin(identity).next_takeover = now + TAKEOVER_INTERVAL;
@@ -38,19 +35,14 @@ impl RolloutTask {
         } else {
             self.abort_candidate(identity, reason.clone()).await;
         }
-        let row = self.context.desired.get(identity).unwrap_or_default();
         let plugin = self.plugin(identity);
-        match (role, differences) {
-            (TrialRole::Candidate(serial), None) => {
+        match role {
+            TrialRole::Candidate(serial) => {
                 let reason =
                     format!("{reason}{}", example.map(|text| format!(" ({text})")).unwrap_or_default());
-                plugin.refusal = Some(PluginOp::RollBack { serial, by: Some(node), reason });
+                plugin.refusal = Some(Refusal { serial, reason, was_active });
             }
-            (TrialRole::Candidate(serial), Some(differences)) => {
-                let approved = signing_statement(&digests).digest();
-                plugin.refusal = Some(row.veto(serial, node, differences, approved));
-            }
-            (TrialRole::File | TrialRole::CatchUp(_), _) => _ = plugin.failed.insert(digests),
+            TrialRole::File | TrialRole::CatchUp(_) => _ = plugin.failed.insert(digests),
         }
     }
 
@@ -133,7 +125,7 @@ impl RolloutTask {
     /// in a service, and in the settings file they would prevent the next start. If no member had its files,
     /// the rollback would leave the cluster without a version.
     ///
-    /// Only for an operator's request: automatic and replicated rollbacks are never refused.
+    /// Only for an operator's request or file: automatic and replicated rollbacks are never refused.
     pub(super) async fn check_previous(
         &mut self,
         identity: &PluginIdentity,
@@ -144,7 +136,7 @@ impl RolloutTask {
         let is_own = entry.has_previous && entry.previous == previous && entry.active == row.active_id();
         let lacked = row.previous.as_ref().filter(|files| entry.files(&files.id()).is_none());
         if let Some((files, links)) = lacked.zip(self.context.links.clone())
-            && self.member(identity).may_fetch(row, files)
+            && self.member(identity, row).may_fetch(row, files)
             && let Some(package) = fetch(&links, files).await
         {
             self.store_fetched(identity, &package).await?;
@@ -293,7 +285,6 @@ fn withdrawal_reason(row: &DesiredPlugin, version: &VersionId) -> Option<Rollbac
 
 fn failure_record(candidate: &LocalCandidate, reason: RollbackReason, at: Millis) -> RollbackRecord {
     let example = match reason {
-        RollbackReason::Mismatch => candidate.differences.first().map(ToString::to_string),
         RollbackReason::Traps { .. } | RollbackReason::Timeouts { .. } | RollbackReason::Faults { .. } => {
             candidate.trial.as_ref().and_then(|trial| trial.last_failure())
         }

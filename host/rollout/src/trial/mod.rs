@@ -1,4 +1,4 @@
-//! Trials compare a candidate with the version that it replaces, on real calls.
+//! Trials compare a candidate with the version that it replaces on real calls, and supervise it in probation.
 //! Every call finds its trial without a lock.
 
 mod hooks;
@@ -91,7 +91,7 @@ impl TrialCall<'_> {
 /// Returns `None` if the error says nothing about the version.
 fn call_failure(error: &PluginError) -> Option<CallFailure> {
     Some(match error {
-        _ if error.is_over_own_limit() => CallFailure::Fault,
+        _ if error.is_over_own_limit() => CallFailure::OverLimit,
         PluginError::Overloaded { .. } | PluginError::Disabled { .. } | PluginError::Stopped { .. } => {
             return None;
         }
@@ -154,7 +154,10 @@ impl VersionTrial {
             last_failure: Mutex::default(),
         };
         let record = earlier.map_or_else(|| Arc::new(new_record()), |earlier| earlier.record.clone());
-        record.evidence.lock().begin_probation();
+        if is_probation {
+            record.evidence.lock().begin_probation();
+            *record.last_failure.lock() = None;
+        }
         Self {
             candidate,
             baseline,
@@ -172,10 +175,15 @@ impl VersionTrial {
         self.is_probation
     }
 
-    /// Returns whether the previous version takes over a call of the active one that ended with `error`. An
-    /// operator's quarantine covers both.
-    pub const fn needs_fallback(&self, error: &PluginError) -> bool {
-        self.is_probation() && !matches!(error, PluginError::Disabled { .. })
+    /// Returns whether the previous version takes over a call of the active one that ended with `error`:
+    /// after a trap, a timeout or an exceeded limit, and in the quarantine that those have caused.
+    pub fn needs_fallback(&self, error: &PluginError) -> bool {
+        self.is_probation
+            && match call_failure(error) {
+                None | Some(CallFailure::Fault) => false,
+                Some(CallFailure::Suspended) => self.record.last_failure.lock().is_some(),
+                Some(_) => true,
+            }
     }
 
     /// Records the calls on one target. See [`Evidence::record`].
@@ -187,12 +195,14 @@ impl VersionTrial {
         describe: impl FnOnce() -> Option<Difference>,
     ) -> ComparisonOutcome {
         if matches!(candidate.result, Err(PluginError::Fault { .. }))
+            && !self.is_probation
             && self.has_differences.load(Ordering::Relaxed)
         {
             return ComparisonOutcome::Other;
         }
         let Some(observed) = candidate.observed(self.record.started) else { return ComparisonOutcome::Other };
         match (candidate.result, baseline.and_then(|call| Some((call.result.ok()?, call.elapsed)))) {
+            _ if self.is_probation && !candidate.result.is_err_and(|error| self.needs_fallback(error)) => {}
             // Different results take different time, which is no malfunction.
             (Ok(effect), Some((expected, elapsed))) if effect == expected => {
                 self.record.latency.record_call(candidate.elapsed);

@@ -44,14 +44,14 @@ impl ProbeSampler {
 }
 
 impl VersionTrial {
-    /// Returns a permit if the inactive version runs alongside the active one in the probe `job`.
+    /// Returns a permit if the candidate runs alongside the active one in the probe `job`.
     /// `has_capacity`: whether shadow calls may start.
     pub fn shadow_permit(
         &self,
         job: &ProbeJob,
         has_capacity: impl Fn() -> bool,
     ) -> Option<OwnedSemaphorePermit> {
-        if self.probes.shadow_share == 0 {
+        if self.is_probation || self.probes.shadow_share == 0 {
             return None;
         }
         // Sampling alone would prolong the trial of a small service, and could miss a target.

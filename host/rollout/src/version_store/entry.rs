@@ -2,7 +2,7 @@
 
 use crate::package::VersionOrigin;
 use crate::plugins::PluginIdentity;
-use muster_core::rollout::{LocalDecisions, PluginDigests, VersionId};
+use muster_core::rollout::{LocalDecisions, PluginDigests, RowMark, VersionId};
 use serde::{Deserialize, Serialize};
 
 /// Number of recent versions whose files are kept. Each signature of a version counts.
@@ -26,8 +26,14 @@ pub(crate) struct PluginEntry {
     pub(crate) stored: Vec<StoredFiles>,
     /// The last file of `plugins.directory` that needed nothing more. The row may forget its version.
     pub(crate) handled_file: Option<PluginDigests>,
-    /// Whether the row had already left that file's version behind when the file appeared.
+    /// Whether that file was skipped when it appeared.
     pub(crate) is_file_ignored: bool,
+    /// The file that this process found at its start, until it is handled or overwritten.
+    #[serde(skip)]
+    pub(crate) start_file: Option<VersionId>,
+    /// The row as this node last knew it, not counting the time since it found `start_file`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) mark: Option<RowMark>,
     /// Whether an operator has quarantined the plugin.
     pub(crate) disabled: bool,
     /// While the active version is in probation: whether its differences are accepted.
@@ -79,6 +85,15 @@ impl PluginEntry {
     pub(crate) fn last_file(&self) -> Option<&PluginDigests> {
         let active = || self.digests().filter(|files| self.active == Some(files.id())).last();
         self.handled_file.as_ref().or_else(active)
+    }
+
+    /// Records the file that `plugins.directory` has at the start.
+    pub(crate) fn find_at_start(&mut self, file: VersionId) {
+        self.start_file = Some(file);
+        // Earlier releases kept no mark.
+        if self.mark.is_none() && self.active.is_some() && !self.is_provisional {
+            self.mark = Some(RowMark { active: self.active.clone(), serials: None });
+        }
     }
 
     /// Records that a file of `plugins.directory` runs provisionally.

@@ -308,7 +308,8 @@ fn lookup_admin(
     handle: LookupHandle,
     roster: &MemberRoster,
 ) -> Arc<LookupAdmin> {
-    let previewer = LookupPreviewer::new(setup::lookup_node(context, &parts.plugins), parts.members.clone());
+    let node = setup::lookup_node(context, &parts.plugins);
+    let previewer = LookupPreviewer::new(node, parts.members.clone(), parts.rollouts.clone());
     Arc::new(LookupAdmin { handle, previewer, members: roster.clone(), links: context.links.clone() })
 }
 

@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use muster_config::{ConfigService, ValidatorPlugins};
 use muster_core::config::{ConfigKey, ValidatorBinding, ValidatorFinding, ValidatorInput};
 use muster_core::plugin::PluginKind::ConfigValidator;
-use muster_rollout::{ActiveTrials, CallResult, RolloutConfigs};
+use muster_rollout::{ActiveTrials, RolloutConfigs};
 use muster_settings::CurrentSettings;
 use muster_wasm::{PluginError, PluginHost, PluginVersion};
 use std::sync::Arc;
@@ -83,9 +83,8 @@ impl ValidatorPlugins for NodeValidators {
             let version =
                 self.plugins.active(ConfigValidator, plugin).ok_or_else(|| not_installed(&self.plugins))?;
             let call = |version: PluginVersion| async move { version.inspect(input.clone()).await };
-            let effect = |findings: &Vec<_>| CallResult::of_findings(&input.key, findings, is_secret);
             let result = match self.trials.get(ConfigValidator, plugin) {
-                Some(trial) => trial.supervise(true, call, effect).await.map(|(findings, _)| findings),
+                Some(trial) => trial.supervise(true, call).await,
                 None => call(version.clone()).await,
             };
             if let Some(calls) = self.trials.calls(ConfigValidator, plugin).filter(|_| !is_secret) {

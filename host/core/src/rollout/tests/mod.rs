@@ -93,7 +93,7 @@ fn first_malfunction_rolls_back_in_every_stage_whatever_was_accepted() {
 #[test]
 fn slow_calls_count_if_they_show_in_the_percentile() {
     let slow = |is_slow, p99_us, active_p99_us| {
-        LIMITS().malfunction(&RolloutStats { is_slow, p99_us, active_p99_us, ..good(5) })
+        LIMITS().slowdown(&RolloutStats { is_slow, p99_us, active_p99_us, ..good(5) })
     };
     assert_eq!(slow(Certainty::Suspected, 900_000, 1_000), None, "the node may have been busy");
     assert_eq!(slow(Certainty::Proven, 100_000, 1_000), None, "within the slack");
@@ -118,8 +118,6 @@ fn proven_differences_pause() {
             enter(Paused)
         );
     }
-    let step = in_stage(Probation).advance(Millis(1), &differing(Certainty::Proven, 5), ACTIVATED);
-    assert_eq!(step, Some(RolloutStep::RollBack(RollbackReason::Mismatch)));
     for has_trial in [true, false] {
         let stats = RolloutStats { test_cases: 10_000, test_differences: 1, ..RolloutStats::default() };
         assert_eq!(validated(has_trial).advance(Millis(1), &stats, NONE), enter(Paused));
@@ -135,12 +133,21 @@ fn suspicion_prolongs_a_stage_for_a_bounded_number_of_runs() {
 }
 
 #[test]
-fn probation_waits_for_a_call_on_some_member() {
+fn probation_waits_a_while_for_a_call_on_some_member() {
     let elsewhere = RolloutDecisions { passed_elsewhere: true, ..ACTIVATED };
-    assert_eq!(in_stage(Probation).advance(Millis(86_400_000), &good(0), ACTIVATED), None);
     assert_eq!(in_stage(Probation).advance(Millis(10_000), &good(1), ACTIVATED), enter(Active));
-    assert_eq!(in_stage(Probation).advance(Millis(9_999), &good(0), elsewhere), None);
-    assert_eq!(in_stage(Probation).advance(Millis(10_000), &good(0), elsewhere), enter(Active));
+    assert_eq!(in_stage(Probation).advance(Millis(14_999), &good(0), ACTIVATED), None);
+    assert_eq!(in_stage(Probation).advance(Millis(15_000), &good(0), ACTIVATED), enter(Active));
+    assert_eq!(in_stage(Probation).advance(Millis(1), &good(0), elsewhere), enter(Active));
+}
+
+#[test]
+fn probation_ignores_differences_and_latency() {
+    let slow = RolloutStats { is_slow: Certainty::Proven, p99_us: 900_000, ..good(5) };
+    for stats in [differing(Certainty::Proven, 5), differing(Certainty::Suspected, 5), slow] {
+        assert_eq!(in_stage(Probation).advance(Millis(9_999), &stats, ACTIVATED), None);
+        assert_eq!(in_stage(Probation).advance(Millis(10_000), &stats, ACTIVATED), enter(Active));
+    }
 }
 
 #[test]
@@ -202,14 +209,6 @@ fn member_without_targets_delays_nobody() {
         (in_stage(Shadow), RolloutStats { probe_cycle: Some(Millis(0)), ..RolloutStats::default() });
     assert_eq!((rollout.advance(Millis(999), &unused, NONE), rollout.ready()), (None, None));
     assert_eq!((rollout.advance(Millis(1_000), &unused, NONE), rollout.ready()), (None, Some(false)));
-}
-
-#[test]
-fn probation_of_a_validator_waits_for_a_refusal_on_some_member() {
-    let (stats, later) = (RolloutStats { awaits_refusal: true, ..good(500) }, Millis(86_400_000));
-    assert_eq!(in_stage(Probation).advance(later, &stats, ACTIVATED), None);
-    let elsewhere = RolloutDecisions { passed_elsewhere: true, ..ACTIVATED };
-    assert_eq!(in_stage(Probation).advance(later, &stats, elsewhere), enter(Active));
 }
 
 #[test]

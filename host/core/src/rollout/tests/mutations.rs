@@ -129,7 +129,7 @@ fn dice(seed: u64, percent: u64) -> impl FnMut() -> bool {
 }
 
 #[test]
-fn no_mutation_that_clients_would_see_goes_live() {
+fn no_mutation_that_clients_would_see_goes_live_and_only_malfunctions_end_a_probation() {
     let mut stopped = 0;
     for (mutation, is_visible) in Mutation::all() {
         for only in [None, Some(73)] {
@@ -140,19 +140,22 @@ fn no_mutation_that_clients_would_see_goes_live() {
                     if is_mutated { mutation.apply(honest()) } else { (Ok(honest()), FAST_US) }
                 });
                 let case = format!("{mutation:?} on {only:?} from {:?}", onset[0]);
-                assert_eq!(end != RolloutStep::Enter(Active), is_visible, "{case}: {end:?}");
-                if is_visible && only.is_some() && !matches!(mutation, Mutation::Fails(_)) {
+                let malfunctions =
+                    matches!(mutation, Mutation::Fails(failure) if failure != CallFailure::Fault);
+                let is_stopped = if onset[0] == Probation { malfunctions } else { is_visible };
+                assert_eq!(end != RolloutStep::Enter(Active), is_stopped, "{case}: {end:?}");
+                if is_stopped && only.is_some() && !matches!(mutation, Mutation::Fails(_)) {
                     let named: Vec<_> = differences.iter().map(Difference::headline).collect();
                     assert!(
                         matches!(&named[..], [one] if one.starts_with("10.0.0.73:80 ")),
                         "{case}: {named:?}"
                     );
                 }
-                stopped += usize::from(is_visible);
+                stopped += usize::from(is_stopped);
             }
         }
     }
-    assert_eq!(stopped, 52);
+    assert_eq!(stopped, 32);
 }
 
 #[test]

@@ -287,6 +287,8 @@ metrics! { CURRENT:
         "Memory of the largest instance of a plugin";
     PLUGIN_ROLLOUT = Gauge "muster_plugin_rollout" ["kind", "plugin", "stage"]
         "Always 1; the labels name a candidate version and its stage";
+    PLUGIN_FILES_SKIPPED = Gauge "muster_plugin_files_skipped" []
+        "Files in plugins.directory that are unusable, rejected or rolled back";
     PLUGIN_ACTIVATED = Counter "muster_plugin_versions_activated_total" []
         "Versions of plugins that became active";
     PLUGIN_ROLLED_BACK = Counter "muster_plugin_versions_rolled_back_total" ["reason"]

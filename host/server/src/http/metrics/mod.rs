@@ -153,6 +153,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_grpc_requests(&mut scrape, grpc);
     write_plugins(&mut scrape, &PluginSeries::collect(plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
+    scrape.add_single(&all::PLUGIN_FILES_SKIPPED, app.collector.skipped_plugin_files().len());
     write_events(&mut scrape, &app.events, &app.collector);
     write_process(&mut scrape, &process);
     if call.path.starts_with(NACOS_PATH) {

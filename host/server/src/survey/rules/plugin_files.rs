@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<Problem> {
     let address = &member.listed.address;
     let files = member.status.iter().flat_map(|status| status.skipped_plugin_files.iter().flatten());
-    let skipped = files.map(|SkippedPluginFile { path, reason, .. }| {
+    let skipped = files.map(|SkippedPluginFile { path, reason, is_rejected, .. }| {
         let detail = format!("{path}: {reason}");
         let advice = "fix, replace or delete the file; the node notices that without a restart";
-        Problem::of_member(Code::PluginSkipped, address, format!("{address} skips {detail}"), advice)
+        let code = if *is_rejected { Code::PluginRejected } else { Code::PluginSkipped };
+        Problem::of_member(code, address, format!("{address} skips {detail}"), advice)
             .with_detail(Some(&detail))
     });
     let obstacles =

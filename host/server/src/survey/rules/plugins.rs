@@ -99,8 +99,8 @@ pub(crate) fn of_rollouts(
                      the active one"
             ),
             format!(
-                "review the differences with `muster plugin status {name}`, then run \
-                 `muster plugin accept {name}` or `muster plugin rollback {name}`"
+                "review the differences with `muster plugin status {name}`, which prints the commands \
+                 `muster plugin accept {name}` and `muster plugin rollback {name}` for that version"
             ),
         );
         let subject = Subject::Plugin { plugin: name.clone(), members: Vec::new(), detail: None };
