@@ -10,6 +10,8 @@ import { ROOT } from './support/processes';
 const GUESTS = join(ROOT, 'target/guests');
 const NAME = 'redis-c';
 
+test.use({ expectedErrors: /400.*plugins\/accept/ });
+
 test.beforeAll(() => {
   // The build may start from scratch, or wait for that of another suite.
   test.setTimeout(900_000);
@@ -19,18 +21,25 @@ test.beforeAll(() => {
   execFileSync('cargo', [...args.split(' '), '--target-dir', GUESTS], { cwd: ROOT, env, stdio: 'inherit' });
 });
 
+/** Returns the custom section that embeds a manifest. Its size takes two bytes of LEB128. */
+function manifestSection(manifest: string): Buffer {
+  const content = Buffer.from(`\x0fmuster-manifest${manifest}`);
+  return Buffer.concat([Buffer.from([0, (content.length & 0x7f) | 0x80, content.length >> 7]), content]);
+}
+
 /** Uploads the guest `redis_like`, whose behaviour is selected by patching its bytes. */
-async function upload(page: Page, variant: string, memory = '16MiB'): Promise<void> {
+async function upload(page: Page, variant: string, memory = '16MiB', isEmbedded = false): Promise<void> {
   const component = readFileSync(join(GUESTS, 'wasm32-wasip2/release/examples/redis_like.wasm'));
   component.write(`wrong=c${variant}`.padEnd(22), component.indexOf('wrong=honest'.padEnd(22)));
   const manifest = `plugin = { name = "${NAME}", kind = "health-check" }\ngrants.dial = true\nlimits = { cpu = "1s", memory = "${memory}" }\n`;
   await page.getByRole('button', { name: 'Install plugin' }).click();
-  await page
-    .getByLabel('Component')
-    .setInputFiles({ name: 'redis.wasm', mimeType: 'application/wasm', buffer: component });
-  await page
-    .getByLabel('Manifest')
-    .setInputFiles({ name: 'redis.toml', mimeType: 'text/plain', buffer: Buffer.from(manifest) });
+  const buffer = isEmbedded ? Buffer.concat([component, manifestSection(manifest)]) : component;
+  await page.getByLabel('Component').setInputFiles({ name: 'redis.wasm', mimeType: 'application/wasm', buffer });
+  if (!isEmbedded) {
+    await page
+      .getByLabel('Manifest')
+      .setInputFiles({ name: 'redis.toml', mimeType: 'text/plain', buffer: Buffer.from(manifest) });
+  }
   await page.getByRole('dialog').getByRole('button', { name: 'Install plugin' }).click();
 }
 
@@ -49,7 +58,7 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   };
 
   await open(page, 'plugins');
-  await upload(page, 'ignores-setting');
+  await upload(page, 'ignores-setting', '16MiB', true);
   await expect(heading).toContainText(/redis-c.*(Active|Probation)/, { timeout: 90_000 });
   const service = { serviceName: 'sessions', clusterName: 'DEFAULT' };
   await api('POST', '/v3/admin/ns/service', { ...service, ephemeral: false });
@@ -73,6 +82,16 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await expectAccessible(page);
   await screenshot(page, 'rollout', { inManual: true });
 
+  // Another version replaces the candidate while the dialog is open.
+  await page.getByRole('button', { name: 'Accept the differences…' }).click();
+  const other = await page.context().newPage();
+  await other.goto(page.url());
+  await upload(other, 'next', '16MiB');
+  await expect(other.getByRole('dialog')).toBeHidden({ timeout: 90_000 });
+  await other.close();
+  await page.getByRole('dialog').getByRole('button', { name: 'Accept the differences' }).click();
+  await expect(page.getByRole('dialog')).toContainText('is another version');
+  await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
   await act('Accept the differences');
   await expect(heading).toContainText('Rolling out');
   await act('Activate now');
@@ -93,7 +112,7 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await confirm(page, 'Roll back');
   await expect(row(page, 'sessions')).toContainText('Healthy');
   await page.getByRole('link', { name: /^Versions/ }).click();
-  await expect(row(page, 'Withdrawn')).toBeVisible();
+  await expect(row(page, 'Withdrawn').first()).toBeVisible();
   await page.getByRole('link', { name: 'Rollout' }).click();
   await expect(page.getByText(/^1\.1\.0.* rolled back/)).toHaveText(['1.1.0 rolled back by an operator']);
 
@@ -109,4 +128,16 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await expect(page.locator('.settings')).toContainText('what');
   await api('DELETE', '/v3/admin/ns/instance', { ...service, ip: '127.0.0.1', port, ephemeral: false });
   replica.close();
+});
+
+test('the dialog says before an upload that it needs a signature, and names the plugin directory', async ({ page }) => {
+  await page.route(/plugins\/policy/, async (route) => {
+    const json = await (await route.fetch()).json();
+    expect(json.data.acceptsUnsignedUploads).toBe(true);
+    const strict = { acceptsUploads: false, acceptsUnsignedUploads: false, directory: '/etc/muster/plugins' };
+    await route.fulfill({ json: { ...json, data: { ...json.data, ...strict } } });
+  });
+  await open(page, 'plugins');
+  await page.getByRole('button', { name: 'Install plugin' }).click();
+  await expect(page.getByRole('dialog')).toContainText(/takes no unsigned uploads.*\/etc\/muster\/plugins/);
 });

@@ -213,6 +213,10 @@ export const namedProblems = {
     (n) => `${n} runs different plugin versions`,
     (n) => `${n} 的插件版本与其他节点不一致`,
   ),
+  'plugin-rejected': sentence(
+    (n) => `${n} does not run the plugin file that was deployed`,
+    (n) => `${n} 未运行已部署的插件文件`,
+  ),
   'plugin-skipped': sentence(
     (n) => `${n} skips a plugin file`,
     (n) => `${n} 跳过了一个插件文件`,

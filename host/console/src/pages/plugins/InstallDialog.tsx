@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call } from '../../api/client';
+import { call, type Schemas } from '../../api/client';
+import { useApi } from '../../api/query';
 import { pluginHref } from '../../lib/links';
 import { navigate } from '../../lib/router';
 import { Dialog } from '../../ui/Dialog';
@@ -25,14 +26,25 @@ async function verified(sha256: string, manifestSha256: string): Promise<Plugin 
   return undefined;
 }
 
+function SignatureNotice({ policy }: { policy: Schemas['PluginPolicy'] }): JSX.Element {
+  const { acceptsUploads, acceptsUnsignedFiles, directory } = policy;
+  const copy = directory ? t.copyInstead(directory) : t.noDirectory;
+  return (
+    <Notice tone="accent">
+      <strong>{acceptsUploads ? t.signedOnly : t.noUploads}</strong> {acceptsUnsignedFiles && copy}
+    </Notice>
+  );
+}
+
 export function InstallDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [refusal, setRefusal] = useState<Plugin['failed']>();
   const [isUploading, setUploading] = useState(false);
+  const policy = useApi('/v3/admin/muster/plugins/policy', {}).data;
 
   async function install(form: FormData): Promise<'keep-open' | undefined> {
     const file = (name: string): File => form.get(name) as File;
     const input = {
-      manifest: await file('manifest').text(),
+      manifest: (await file('manifest').text()) || undefined,
       signature: (await file('signature').text()) || undefined,
       approve: refusal?.approve ?? undefined,
     };
@@ -51,8 +63,9 @@ export function InstallDialog({ onClose }: { onClose: () => void }): JSX.Element
   return (
     <Dialog title={t.install} confirm={refusal ? t.approve : t.install} onSubmit={submit} onClose={onClose}>
       <p class="secondary">{t.installText}</p>
+      {policy && !policy.acceptsUnsignedUploads && <SignatureNotice policy={policy} />}
       <Field label={t.component} name="component" type="file" accept=".wasm" required />
-      <Field label={t.manifest} name="manifest" type="file" accept=".toml" required />
+      <Field label={t.manifest} name="manifest" type="file" accept=".toml" hint={t.manifestHint} />
       <Field label={t.signature} name="signature" type="file" accept=".sig" hint={t.signatureHint} />
       {refusal && (
         <Notice tone="warning">

@@ -6,7 +6,7 @@ import { usePermission } from '../../api/session';
 import { Button } from '../../ui/Button';
 import { Dialog } from '../../ui/Dialog';
 import { Menu } from '../../ui/Menu';
-import { activeVersion, candidateVersion, type Plugin, versionName } from './plugin';
+import { activeVersion, candidateVersion, digestOf, type Plugin, versionName } from './plugin';
 import { t } from './text';
 import { withdrawLatest } from './withdraw';
 
@@ -31,9 +31,13 @@ export function PluginActions({ plugin }: { plugin: Plugin }): JSX.Element {
     missing,
     onClick: () => setOpen({ label, consequence, send }),
   });
-  const accept = offer(t.accept, t.acceptText(version), () => call('post', '/v3/admin/muster/plugins/accept', id));
+  // An open dialog keeps its command, so it decides on the version that it shows.
+  const reviewed = { ...id, digest: digestOf(candidate) };
+  const accept = offer(t.accept, t.acceptText(version), () =>
+    call('post', '/v3/admin/muster/plugins/accept', reviewed),
+  );
   const activate = offer(t.activate, t.activateText(version), () =>
-    call('post', '/v3/admin/muster/plugins/rollout', { ...id, to: 'active' }),
+    call('post', '/v3/admin/muster/plugins/rollout', { ...reviewed, to: 'active' }),
   );
   const rollBack = offer(t.rollBack, candidate ? t.discardText(version) : t.restoreText, () => withdrawLatest(plugin));
   const [toggle, consequence] = isQuarantined ? [t.release, t.releaseText] : [t.quarantine, t.quarantineText];

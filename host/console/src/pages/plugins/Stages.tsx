@@ -74,8 +74,10 @@ export function Stages({
       </ol>
       <div class="card-foot row nowrap stages-foot">
         <ShieldCheck />
-        {limits && t.safety(versionName(candidateVersion(plugin) ?? activeVersion(plugin)), limits.slowdown)}{' '}
-        {rollout.waiting === 'calls' && (plugin.kind === 'config-validator' ? t.noErrorsYet : t.notCalled)}
+        {rollout.stage === 'probation'
+          ? t.supervised(versionName(activeVersion(plugin)))
+          : limits && t.safety(versionName(candidateVersion(plugin)), limits.slowdown)}{' '}
+        {rollout.waiting === 'calls' && `${t.notCalled} `}
         {!isPaused && !!remainingMillis && t.remaining(duration(remainingMillis))}
       </div>
     </div>

@@ -54,6 +54,11 @@ export function versionName(version: Pick<Version, 'version' | 'sha256'> | undef
   return version?.version ?? version?.sha256.slice(0, 12) ?? '';
 }
 
+/** Names a version in a decision. */
+export function digestOf(version: Version | undefined): string {
+  return `${version?.sha256}-${version?.manifestSha256}`;
+}
+
 export function faultCount(version: Version | undefined): number {
   return Object.values(version?.faults ?? {}).reduce((sum, count) => sum + count, 0);
 }

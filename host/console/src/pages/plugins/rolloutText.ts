@@ -28,14 +28,11 @@ export const t = {
     (length: string) => `At least ${length} more.`,
     (length) => `至少还需 ${length}。`,
   ),
-  notCalled: tr(
-    'It is active, and stays in probation until it has been used.',
-    '已生效；在被实际调用之前将一直处于观察期。',
+  supervised: tr(
+    (version: string) => `${version} is active. It is rolled back only if it crashes, times out or exceeds a limit.`,
+    (version) => `${version} 已生效；只有崩溃、超时或超出限制时才会自动回滚。`,
   ),
-  noErrorsYet: tr(
-    'It is active, and stays in probation until it has met a content with errors.',
-    '已生效；在校验过含错误的内容之前将一直处于观察期。',
-  ),
+  notCalled: tr('It has not been called yet.', '它尚未被调用。'),
   comparison: tr('Candidate against active', '候选版本与当前版本对比'),
   statistics: tr('Since the members started', '节点启动以来'),
   allMembers: tr('All members', '所有节点'),

@@ -94,6 +94,20 @@ export const t = {
   ),
   component: tr('Component (.wasm)', '组件（.wasm）'),
   manifest: tr('Manifest (.toml)', '清单（.toml）'),
+  manifestHint: tr('Needed only if the component contains none.', '仅在组件未内嵌清单时需要。'),
+  signedOnly: tr('This cluster takes only signed uploads.', '此集群只接受已签名的上传。'),
+  noUploads: tr(
+    'This cluster takes no unsigned uploads, and trusts no key.',
+    '此集群不接受未签名的上传，也没有信任任何密钥。',
+  ),
+  copyInstead: tr(
+    (directory: string) => `Copy an unsigned plugin into the plugin directory of a member: ${directory}`,
+    (directory) => `请将未签名的插件复制到任一节点的插件目录：${directory}`,
+  ),
+  noDirectory: tr(
+    'For an unsigned plugin, set plugins.directory on the members, and copy it there.',
+    '如需使用未签名的插件，请在各节点设置 plugins.directory，并将插件复制到该目录。',
+  ),
   signature: tr('Signature (.sig)', '签名（.sig）'),
   signatureHint: tr('Needed unless the nodes accept unsigned plugins.', '节点不接受未签名插件时必须提供。'),
   uploading: tr('Uploading and verifying…', '正在上传和校验…'),

@@ -1,14 +1,10 @@
 import { call, type Schemas } from '../../api/client';
-import { activeVersion, candidateVersion, type Plugin, type Version, versionName } from './plugin';
+import { activeVersion, candidateVersion, digestOf, type Plugin, versionName } from './plugin';
 import { t } from './text';
 
 /** A member may have to compile the previous version. */
 const PATIENCE = 15_000;
 const POLL = 500;
-
-function digestOf(version: Version | undefined): string {
-  return `${version?.sha256}-${version?.manifestSha256}`;
-}
 
 /** A member that is down is left out. If it returns and cannot follow the rollback, the overview warns. */
 async function membersUsing({ name, kind }: Plugin, digest: string): Promise<string[]> {
