@@ -152,9 +152,11 @@ class Release:
 
     def config_map(self, source: Any) -> dict[str, bytes]:
         """Returns the files of a reference to a ConfigMap."""
-        data = self.api.call("GET", f"{CORE}/configmaps/{source['name']}")["data"]
+        found = self.api.call("GET", f"{CORE}/configmaps/{source['name']}")
+        data = {key: text.encode() for key, text in found.get("data", {}).items()}
+        data |= {key: base64.b64decode(text) for key, text in found.get("binaryData", {}).items()}
         items = source.get("items", [{"key": key, "path": key} for key in data])
-        return {item["path"]: data[item["key"]].encode() for item in items}
+        return {item["path"]: data[item["key"]] for item in items}
 
     def volume(self, pod: Any, volume: Any) -> Path:
         """Creates or updates a pod's volume."""

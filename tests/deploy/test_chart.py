@@ -1,5 +1,7 @@
 """The Helm chart, installed by Helm into a real API server."""
 
+import base64
+import hashlib
 import re
 import unittest
 
@@ -39,6 +41,7 @@ class Values(unittest.TestCase):
             "sites[0].name=east,sites[0].urls={https://east},sites[0].namespace=prod": "service",
             f"{site(0, 'http://east')},sites[0].tokenSecret=key": "unencrypted",
             f"{site(0, 'https://east')},{site(1, 'https://west')}": "its own name",
+            "plugins.configMap=a,plugins.image=b": "not both",
             "maintenance.args={restore}": "member",
             "replicaCount=2,persistence.enabled=false": "lose their quorum",
         }.items():
@@ -68,6 +71,7 @@ class Installed(unittest.TestCase):
         options = [
             "service.type=NodePort,service.nodePort=30848,service.externalTrafficPolicy=Local,nacosService.enabled=true",
             "dns.enabled=true,dns.namespaces={public,dev}",
+            "plugins.image=registry.invalid/plugins:1",
             "ingress.enabled=true,ingress.className=web,ingress.hosts={muster.example},ingress.tls[0].secretName=tls",
             "metrics.serviceMonitor.enabled=true,metrics.serviceMonitor.tokenSecret=key,metrics.serviceMonitor.labels.team=a",
             "metrics.serviceMonitor.scheme=https,metrics.serviceMonitor.tlsConfig.serverName=muster",
@@ -165,6 +169,33 @@ class Installed(unittest.TestCase):
         east.pods[0].run("muster", "instance", "register", "payments", "127.0.0.5:8080", "--ephemeral")
         pod = west.pods[0]
         eventually(lambda: "its calls go to east-1" in pod.run("muster", "site", "list"), pod.log)
+
+    def test_the_plugins_follow_an_upgrade_and_a_rollback(self):
+        release = Release(self.api, "own")
+        self.addCleanup(lambda: [pod.stop() for pod in release.pods.values()])
+        first = (DEPLOY / "../../tests/nodes/b7e20847/shop/plugins/one.wasm").read_bytes()
+        # An empty custom section changes only the digest.
+        versions = {"plugins-1": first, "plugins-2": first + b"\0\2\1x"}
+        for name, content in versions.items():
+            files = {"one.wasm": base64.b64encode(content).decode()}
+            self.api.call("POST", f"{CORE}/configmaps", {"metadata": {"name": name}, "binaryData": files})
+
+        def replace_pods_and_expect(name):
+            for ordinal in sorted(release.pods, reverse=True):
+                release.delete(ordinal)
+                release.reconcile()
+            release.reconcile()
+            active = f"active       {hashlib.sha256(versions[name]).hexdigest()[:12]}"
+            pod = release.pods[0]
+            eventually(lambda: pod.run("muster", "plugin", "status", "--cluster").count(active) == 3, pod.log)
+            pod.run("muster", "plugin", "install", "/run/plugins/one.wasm", "--wait")
+
+        timers = "settings=plugins.rollout.probation = '1s'\nplugins.rollout.stall-timeout = '1s'"
+        for name in versions:
+            run(*release.helm_upgrade(f"plugins.configMap={name}", timers))
+            replace_pods_and_expect(name)
+        run("helm", "--kubeconfig", self.api.kubeconfig, "rollback", "own")
+        replace_pods_and_expect("plugins-1")
 
     def test_a_pod_keeps_its_settings_until_it_is_replaced(self):
         release = Release(self.api, "typo")

@@ -25,6 +25,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ("install.md", "sudo ", CHANGES_THE_SYSTEM),
     ("install.md", "examples/deploy/build image", NEEDS_DOCKER),
     ("install.md", "skopeo copy", NEEDS_KUBERNETES),
+    ("helm-chart.md", "FROM ", NEEDS_DOCKER),
     ("helm-chart.md", "helm ", NEEDS_KUBERNETES),
     ("helm-chart.md", "kubectl ", NEEDS_KUBERNETES),
     ("helm-chart.md", "offline ", NEEDS_KUBERNETES),

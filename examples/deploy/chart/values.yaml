@@ -39,6 +39,13 @@ settings: ""
 #     insecure: false            # allows a token with http://
 sites: []
 
+# Your own plugins, from one of these two. See host/docs/reference/helm-chart.md.
+plugins:
+  # A ConfigMap with the files. It holds at most 1 MiB.
+  configMap: ""
+  # An image that has the files in /plugins, and the program cp.
+  image: ""
+
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []

@@ -14,6 +14,9 @@
 {{- if and (.Values.dns).enabled (eq .Values.access.clients "login") (not (.Values.dns).namespaces) }}
 {{- fail "set dns.namespaces to those whose addresses every pod may see, such as {public}: DNS has no logins" }}
 {{- end }}
+{{- if and (.Values.plugins).configMap (.Values.plugins).image }}
+{{- fail "set plugins.configMap or plugins.image, not both" }}
+{{- end }}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) }}
 {{- fail "set ingress.hosts" }}
 {{- end }}

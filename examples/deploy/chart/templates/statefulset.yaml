@@ -56,6 +56,19 @@ spec:
             matchLabels: {{- include "muster.selectorLabels" $ | nindent 14 }}
         {{- end }}
         {{- end }}
+      {{- $hasPlugins := or (.Values.plugins).configMap (.Values.plugins).image }}
+      {{- with (.Values.plugins).image }}
+      initContainers:
+        - name: plugins
+          image: {{ quote . }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [cp, -RL, /plugins/., /run/plugins]
+          resources: {{- toYaml $.Values.resources | nindent 12 }}
+          securityContext: {{- toYaml $.Values.securityContext | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: plugins, mountPath: /run/plugins}
+      {{- end }}
       containers:
         - name: muster
           image: {{ include "muster.image" . | quote }}
@@ -77,6 +90,9 @@ spec:
             - {name: MUSTER_ACCESS__CLIENTS, value: {{ .Values.access.clients }}}
             - {name: MUSTER_ACCESS__BOOTSTRAP_PASSWORD, value: "secret:admin"}
             - {name: MUSTER_SECRETS__ADMIN__FILE, value: /run/secrets/muster/admin-password}
+            {{- if $hasPlugins }}
+            - {name: MUSTER_PLUGINS__DIRECTORY, value: /run/plugins}
+            {{- end }}
             {{- if (.Values.dns).enabled }}
             - {name: MUSTER_DNS__BIND, value: "0.0.0.0:8600"}
             {{- with .Values.dns.namespaces }}
@@ -119,6 +135,9 @@ spec:
             - {name: data, mountPath: /var/lib/muster}
             - {name: settings, mountPath: /etc/muster, readOnly: true}
             - {name: secrets, mountPath: /run/secrets/muster, readOnly: true}
+            {{- if $hasPlugins }}
+            - {name: plugins, mountPath: /run/plugins, readOnly: true}
+            {{- end }}
             {{- range .Values.sites }}
             {{- if .tokenSecret }}
             - {name: site-{{ .name }}-token, mountPath: /run/secrets/site-{{ .name }}-token, readOnly: true}
@@ -142,6 +161,12 @@ spec:
           secret:
             secretName: {{ include "muster.secretName" . }}
             defaultMode: 288 # 0440
+        {{- if (.Values.plugins).configMap }}
+        - name: plugins
+          configMap: {name: {{ quote .Values.plugins.configMap }}}
+        {{- else if $hasPlugins }}
+        - {name: plugins, emptyDir: {}}
+        {{- end }}
         {{- range .Values.sites }}
         {{- if .tokenSecret }}
         - name: site-{{ .name }}-token
