@@ -2,6 +2,35 @@
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
+  - interval: 1m
+    input_series:
+      - series: muster_plugin_rollout{instance="a", plugin="ping", stage="paused"}
+        values: 1x20
+      - series: muster_plugin_rollout{instance="b", plugin="ping", stage="paused"}
+        values: 1x20
+      - series: muster_plugin_rollout{instance="a", plugin="other", stage="shadow"}
+        values: 1x20
+      - series: muster_plugin_files_skipped{instance="a"}
+        values: 1x20
+      - series: muster_plugin_files_skipped{instance="b"}
+        values: 1x5 0x15
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: MusterRolloutPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, plugin: ping, stage: paused}
+            exp_annotations:
+              summary: The new version of the plugin ping waits for a decision
+              runbook: operations/plugins.html#decide-on-a-rollout
+              description: The previous version stays active. Run `muster plugin status ping` for the differences.
+      - eval_time: 20m
+        alertname: MusterPluginFileSkipped
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: a does not run a file of its plugin directory
+              runbook: operations/plugins.html#a-skipped-file
+              description: Run `muster status` for the file and the cause.
   - interval: 15s
     input_series:
       - series: muster_writes_possible{job="muster", instance="a"}

@@ -152,6 +152,24 @@ groups:
           runbook: operations/plugins.html#quarantine
           description: "Instances keep their current health. Run `muster plugin status {{ $labels.plugin }}` for the cause."
 
+      - alert: MusterRolloutPaused
+        expr: max without (instance, pod) (muster_plugin_rollout{stage="paused"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The new version of the plugin {{ $labels.plugin }} waits for a decision"
+          runbook: operations/plugins.html#decide-on-a-rollout
+          description: "The previous version stays active. Run `muster plugin status {{ $labels.plugin }}` for the differences."
+
+      - alert: MusterPluginFileSkipped
+        expr: muster_plugin_files_skipped > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not run a file of its plugin directory"
+          runbook: operations/plugins.html#a-skipped-file
+          description: Run `muster status` for the file and the cause.
+
       - alert: MusterPluginFails
         expr: |
           sum without (fault) (rate(muster_plugin_faults_total{role="active"}[5m]))
