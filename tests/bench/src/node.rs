@@ -31,11 +31,13 @@ pub(crate) struct Nodes {
     cores: Cores,
     options: NodeOptions,
     plugin_cache: TempDir,
+    /// A shared library for the nodes that start from now on.
+    pub(crate) preload: Option<PathBuf>,
 }
 
 impl Nodes {
     pub(crate) fn new(binary: PathBuf, cores: Cores, options: NodeOptions) -> anyhow::Result<Self> {
-        Ok(Self { binary, cores, options, plugin_cache: temp_dir()? })
+        Ok(Self { binary, cores, options, plugin_cache: temp_dir()?, preload: None })
     }
 
     /// Returns the log file `name`, opened for appending, if the run keeps logs.
@@ -80,6 +82,7 @@ max-connections-per-client = 50000
         if let Some(log) = self.log_file(&format!("node-{port}"))? {
             command.env("MUSTER_LOG", "info").stderr(log);
         }
+        command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.envs(self.options.node_env.iter().cloned());
         muster_tests::process::keep_to_loopback(&mut command);
         Server::start(NAME, &mut command)

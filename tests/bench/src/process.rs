@@ -3,6 +3,7 @@
 use anyhow::Context;
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
@@ -10,6 +11,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time for which a throttled process runs before each pause.
+const THROTTLE_QUOTA: Duration = Duration::from_millis(10);
 
 /// A child process that is killed when dropped.
 #[derive(Debug)]
@@ -31,6 +36,26 @@ impl Process {
 
     pub(crate) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         Ok(kill_process(Pid::from_child(&self.0), signal)?)
+    }
+
+    /// Lets the process run briefly, stops it for the time that `pause` returns for that run, and repeats.
+    /// A cgroup does the same, but needs privileges. If this is cancelled, the process may stay stopped.
+    pub(crate) async fn throttle(
+        &self,
+        pause: impl Fn(Duration) -> anyhow::Result<Duration>,
+    ) -> anyhow::Result<Infallible> {
+        loop {
+            let start = Instant::now();
+            sleep(THROTTLE_QUOTA).await;
+            self.signal(Signal::STOP)?;
+            sleep(pause(start.elapsed())?).await;
+            self.signal(Signal::CONT)?;
+        }
+    }
+
+    /// Returns whether the process has mapped a shared library with this file name.
+    pub(crate) fn has_loaded(&self, library: &str) -> anyhow::Result<bool> {
+        Ok(fs::read_to_string(format!("/proc/{}/maps", self.id()))?.contains(library))
     }
 
     /// Shuts the process down gracefully.

@@ -13,6 +13,7 @@ mod options;
 mod outage;
 mod publish;
 mod scale;
+mod sick;
 mod sites;
 mod targets;
 mod throttled;
@@ -55,6 +56,8 @@ pub(crate) enum Benchmark {
     Targets,
     /// Checks on a node with a tenth of a core
     Throttled,
+    /// Failures while the members themselves are sick
+    Sick,
     /// Lists and searches at ten times the usual size
     Lists,
 }
@@ -77,7 +80,13 @@ impl Benchmark {
             Self::Http | Self::Notify | Self::Memory => &[Peer::RNacos],
             Self::Publish => &[Peer::RNacos, Peer::Etcd],
             Self::Replicated => &[Peer::Etcd],
-            Self::Checks | Self::Scale | Self::Sites | Self::Targets | Self::Throttled | Self::Lists => &[],
+            Self::Checks
+            | Self::Scale
+            | Self::Sites
+            | Self::Targets
+            | Self::Throttled
+            | Self::Sick
+            | Self::Lists => &[],
         }
     }
 
@@ -85,7 +94,13 @@ impl Benchmark {
     pub(crate) fn runs_once(self) -> bool {
         matches!(
             self,
-            Self::Company | Self::Outage | Self::Memory | Self::Scale | Self::Sites | Self::Throttled
+            Self::Company
+                | Self::Outage
+                | Self::Memory
+                | Self::Scale
+                | Self::Sites
+                | Self::Throttled
+                | Self::Sick
         )
     }
 
@@ -115,6 +130,9 @@ impl Benchmark {
             Self::Sites => Runtime::new()?.block_on(sites::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
             Self::Throttled => Runtime::new()?.block_on(throttled::run(context)),
+            Self::Sick => {
+                Runtime::new()?.block_on(sick::run(context, &options.cases(), options.outage.instances))
+            }
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
         }
     }

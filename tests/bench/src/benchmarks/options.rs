@@ -3,12 +3,13 @@
 use super::Benchmark;
 use super::company::{self, CompanyOptions};
 use super::outage::{self, OutageOptions};
+use super::sick;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Run only this case of `company` or `outage`; can be repeated [default: all, with --quick checked and cluster]
+    /// Run only this case of `company`, `outage` or `sick`; can be repeated [default: all, with --quick a few]
     #[arg(long = "case", value_name = "NAME", value_parser = case_parser())]
     cases: Vec<String>,
     #[command(flatten)]
@@ -36,6 +37,10 @@ impl Options {
             "this --case needs --only company"
         );
         anyhow::ensure!(
+            runs(Benchmark::Sick) || self.cases::<sick::Case>().is_empty(),
+            "this --case needs --only sick"
+        );
+        anyhow::ensure!(
             has_nacos || !company_cases.contains(&company::Case::Nacos),
             "--case nacos needs --nacos"
         );
@@ -45,15 +50,16 @@ impl Options {
         );
         let has_outage = runs(Benchmark::Outage) || runs(Benchmark::Nacos) && has_nacos;
         anyhow::ensure!(
-            has_outage || self.outage.instances.is_none(),
-            "--instances needs --only outage, or --only nacos with --nacos"
+            has_outage || runs(Benchmark::Sick) || self.outage.instances.is_none(),
+            "--instances needs --only outage, --only sick, or --only nacos with --nacos"
         );
         Ok(())
     }
 }
 
 fn case_parser() -> PossibleValuesParser {
-    PossibleValuesParser::new(cases_of::<company::Case>("company").chain(cases_of::<outage::Case>("outage")))
+    let cases = cases_of::<company::Case>("company").chain(cases_of::<outage::Case>("outage"));
+    PossibleValuesParser::new(cases.chain(cases_of::<sick::Case>("sick")))
 }
 
 fn cases_of<C: ValueEnum + 'static>(benchmark: &str) -> impl Iterator<Item = PossibleValue> {

@@ -1,6 +1,7 @@
 //! Failover to another site, and the cost of its copies. Each site is one node.
 
 use super::memory::{INSTANCES_PER_SERVICE, register_instances, settled_heap};
+use crate::check_target::Endpoint;
 use crate::context::Context;
 use crate::grpc::{Client, payload};
 use crate::metrics::Metrics;
@@ -11,12 +12,10 @@ use crate::wait::{eventually, with_timeout};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// A site in its restart hold removes no copies.
 const SETTINGS: &str = "[naming]\nrestart-hold = '0s'\n";
@@ -88,7 +87,7 @@ async fn failover(context: &mut Context) -> anyhow::Result<()> {
 
 /// Waits for a push whose healthy instances are exactly `expected`.
 async fn until_listed(subscriber: &mut Client, expected: &[&Provider]) -> anyhow::Result<()> {
-    let expected: BTreeSet<_> = expected.iter().map(|provider| u64::from(provider.port)).collect();
+    let expected: BTreeSet<_> = expected.iter().map(|provider| u64::from(provider.endpoint.port)).collect();
     with_timeout("a push of the expected instances", async {
         loop {
             let push: Value = serde_json::from_slice(subscriber.push(PUSH).await?.json())?;
@@ -102,69 +101,32 @@ async fn until_listed(subscriber: &mut Client, expected: &[&Provider]) -> anyhow
     .await
 }
 
-#[derive(Clone, Copy)]
-enum Health {
-    Passing,
-    /// The next probe fails.
-    Failing,
-    /// The time at which the first failing response was sent.
-    FailedAt(Instant),
-}
-
 /// An ephemeral instance with its health endpoint. It stays registered until it is dropped.
 struct Provider {
-    port: u16,
-    health: watch::Sender<Health>,
+    endpoint: Endpoint,
     _tasks: JoinSet<anyhow::Result<()>>,
 }
 
 impl Provider {
     async fn start(node: &Server, service: &str) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let port = listener.local_addr()?.port();
-        let health = watch::Sender::new(Health::Passing);
+        let endpoint = Endpoint::start(Ipv4Addr::LOCALHOST).await?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(serve_probes(listener, health.clone()));
         let mut client = Client::connect(node.grpc).await?;
-        client.call(&payload::register_with(service, "127.0.0.1", port, &json!({}))).await?;
+        client.call(&payload::register_with(service, "127.0.0.1", endpoint.port, &json!({}))).await?;
         // This push never arrives, but waiting for it keeps the client responding to liveness checks.
         tasks.spawn(async move { client.push(PUSH).await.map(drop) });
-        Ok(Self { port, health, _tasks: tasks })
+        Ok(Self { endpoint, _tasks: tasks })
     }
 
     /// Fails from now on. Returns the milliseconds from the first failed probe until `subscriber` has `expected`.
     async fn fail(&self, subscriber: &mut Client, expected: &[&Self]) -> anyhow::Result<f64> {
         // Longer than the node's push delay, within which it would hold a change back to batch it.
         sleep(Duration::from_millis(600)).await;
-        self.health.send_replace(Health::Failing);
+        self.endpoint.fail();
         until_listed(subscriber, expected).await?;
-        let Health::FailedAt(start) = *self.health.borrow() else {
-            anyhow::bail!("the list changed before a probe failed");
-        };
+        let start = self.endpoint.failed_at().context("the list changed before a probe failed")?;
         Ok(start.elapsed().as_secs_f64() * 1e3)
     }
-}
-
-async fn serve_probes(listener: TcpListener, health: watch::Sender<Health>) -> anyhow::Result<()> {
-    loop {
-        // A node may disconnect at any time, so errors are ignored.
-        let _ = respond(listener.accept().await?.0, &health).await;
-    }
-}
-
-async fn respond(stream: TcpStream, health: &watch::Sender<Health>) -> std::io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    let mut line = String::new();
-    while stream.read_line(&mut line).await? > 2 {
-        line.clear();
-    }
-    let current = *health.borrow();
-    if matches!(current, Health::Failing) {
-        health.send_replace(Health::FailedAt(Instant::now()));
-    }
-    let status = if matches!(current, Health::Passing) { "200 OK" } else { "503 Service Unavailable" };
-    let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
-    stream.write_all(response.as_bytes()).await
 }
 
 /// Measures a reader, the node that it reads, and a node with the same instances that nobody reads.

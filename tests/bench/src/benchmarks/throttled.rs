@@ -3,15 +3,13 @@
 use crate::context::Context;
 use crate::http1::fetch;
 use crate::node::temp_dir;
-use crate::process::{CpuTime, Process, Server};
+use crate::process::{CpuTime, Server};
 use crate::requests::{address, request};
 use crate::wait::eventually;
 use anyhow::Context as _;
 use bytes::Bytes;
-use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -19,8 +17,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, sleep};
 
-/// The time for which the node runs before each pause, as with a container's limit of `100m`.
-const QUOTA: Duration = Duration::from_millis(10);
 const PAGE_BYTES: usize = 108_000;
 /// The manual's `metric.rhai`, with the default timing.
 const SETTINGS: &str = r#"
@@ -73,7 +69,8 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     };
     let crashed_at = tokio::select! {
         crashed_at = observe => crashed_at?,
-        end = throttle(&node.process) => match end? {},
+        // As with a container's limit of `100m`.
+        end = node.process.throttle(|ran| Ok(ran * 9)) => match end? {},
     };
     let seconds = start.elapsed().as_secs_f64();
     let report = &mut context.report;
@@ -81,17 +78,6 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     report.add("a crashed instance is unhealthy", crashed_at.elapsed().as_secs_f64(), "s")?;
     report.add("checks", (target.probes() - before) as f64 / seconds, "per second")?;
     report.add("CPU", cpu.elapsed()?.as_secs_f64() / seconds, "cores")
-}
-
-/// Stops the process for nine tenths of the time. A cgroup does the same, but needs privileges.
-async fn throttle(process: &Process) -> anyhow::Result<Infallible> {
-    loop {
-        let start = Instant::now();
-        sleep(QUOTA).await;
-        process.signal(Signal::STOP)?;
-        sleep(start.elapsed() * 9).await;
-        process.signal(Signal::CONT)?;
-    }
 }
 
 /// Registers a persistent instance, and returns its socket.

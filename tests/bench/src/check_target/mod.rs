@@ -1,7 +1,10 @@
 //! The target of health checks, and the same checks in native code.
 
+mod endpoint;
 mod grpc;
 mod scripted;
+
+pub(crate) use endpoint::Endpoint;
 
 use crate::process::{announce, stdin_closed};
 use anyhow::Context;

@@ -72,10 +72,18 @@ impl Client {
     /// Waits for the next push of type `kind`. Pushes are acknowledged with the next write or wait.
     pub(crate) async fn push(&mut self, kind: &str) -> anyhow::Result<Payload> {
         loop {
-            while let Some(push) = self.buffered_push()? {
-                if push.kind() == kind {
-                    return Ok(push);
-                }
+            let push = self.next_push().await?;
+            if push.kind() == kind {
+                return Ok(push);
+            }
+        }
+    }
+
+    /// Like [`Client::push`], for any type.
+    pub(super) async fn next_push(&mut self) -> anyhow::Result<Payload> {
+        loop {
+            if let Some(push) = self.buffered_push()? {
+                return Ok(push);
             }
             match self.transport.frame().await? {
                 Frame::Data(_, data) => self.pushes.extend(&data),

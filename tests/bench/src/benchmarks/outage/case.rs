@@ -11,7 +11,7 @@ const MAX_INSTANCES: usize = 200_000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct OutageOptions {
-    /// Instances in an outage, a multiple of 100 [default: that of the case]
+    /// Instances in an outage, or those that `sick` keeps replacing; a multiple of 100 [default: that of the case]
     #[arg(long, value_name = "N", value_parser = parse_instances)]
     pub(crate) instances: Option<usize>,
 }
