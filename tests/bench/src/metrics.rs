@@ -31,8 +31,16 @@ impl Metrics {
 
     /// Returns a metric. `name` includes its labels, if it has any.
     pub(crate) fn get(&self, name: &str) -> anyhow::Result<f64> {
-        let value = self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Ok(value.with_context(|| format!("the node has no metric {name}"))?.parse()?)
+        Ok(self.find(name).with_context(|| format!("the node has no metric {name}"))?.parse()?)
+    }
+
+    /// Like [`Metrics::get`], for a counter with labels, which is absent until it first counts.
+    pub(crate) fn count(&self, name: &str) -> anyhow::Result<f64> {
+        Ok(self.find(name).map_or(Ok(0.0), str::parse)?)
+    }
+
+    fn find(&self, name: &str) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
     }
 
     /// Fails unless the gauge `name` equals `expected`.

@@ -136,6 +136,10 @@ impl Trial<'_> {
         let before = write_counters(&self.cluster.members).await?;
         self.outage().await?;
         let after = write_counters(&self.cluster.members).await?;
+        anyhow::ensure!(
+            after != before,
+            "the members count no background writes; this case needs 0.10.0 or later"
+        );
         let outage = if self.has_fault { self.layout.outage } else { 0 };
         let failed = outage + self.fleet.ledger.failures(&(start..Instant::now())).len();
         self.rows.push(Row { name: "failed and removed".into(), value: failed as f64, unit: "instances" });
@@ -206,7 +210,7 @@ async fn write_counters(members: &[Server]) -> anyhow::Result<[f64; WRITE_COUNTE
     for member in members {
         let metrics = Metrics::scrape(member).await?;
         for (sum, (_, counter)) in sums.iter_mut().zip(WRITE_COUNTERS) {
-            *sum += metrics.get(counter)?;
+            *sum += metrics.count(counter)?;
         }
     }
     Ok(sums)
