@@ -39,7 +39,7 @@ pub struct SecondOpinionRequest {
     /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
-    /// The sender's version of the check.
+    /// The sender's version of the check. Only members of 0.9.0 compare it, and require it.
     version: String,
 }
 
@@ -129,7 +129,6 @@ pub struct SecondOpinionProber(Arc<ProberState>);
 
 struct ProberState {
     plugins: PluginHost,
-    rollouts: RolloutHandle,
     runner: Mutex<ProbeRunner>,
     /// Permits for requests, whether they wait or run.
     accepted: Semaphore,
@@ -142,7 +141,6 @@ impl SecondOpinionProber {
     /// Creates a prober with this node's plugins, secrets and target allow-list.
     pub fn new(
         plugins: PluginHost,
-        rollouts: RolloutHandle,
         secrets: SecretStore,
         targets: Arc<TargetAllowList>,
         limits: ProbeLimits,
@@ -151,7 +149,6 @@ impl SecondOpinionProber {
         let context = ProbeContext { plugins: plugins.clone(), secrets, targets, trials: Default::default() };
         Self(Arc::new(ProberState {
             plugins,
-            rollouts,
             runner: Mutex::new(ProbeRunner::new(context)),
             accepted: Semaphore::new(MAX_ACCEPTED_OPINIONS),
             running: Semaphore::new(limits.opinion_probes()),
@@ -161,14 +158,11 @@ impl SecondOpinionProber {
 
     /// Gives a second opinion, or `None` if this node is too busy or still compiling the check.
     /// An inconclusive one would leave the decision to the member that asks.
+    ///
+    /// It uses its own version of the check, so the others overrule a member that has missed a release.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Option<SecondOpinion> {
         if request.state.len() > MAX_SAVED_STATE_BYTES {
             return None;
-        }
-        // Another version answers another question.
-        let own_version = version_of(&self.0.rollouts, &request.checker.kind);
-        if request.version != own_version {
-            return Some(SecondOpinion::Shareable { outcome: Outcome::Inconclusive });
         }
         let _accepted = self.0.accepted.try_acquire().ok()?;
         let prober = self.0.clone();

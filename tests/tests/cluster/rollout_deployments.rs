@@ -36,11 +36,15 @@ fn write(site: &Site, member: usize, release: Release) -> PathBuf {
 
 /// Checks that the clients of every member get this number of healthy servers.
 fn lists_healthy(site: &Site, expected: usize) -> Result<(), String> {
+    list_healthy_at(site.cluster.all(), expected)
+}
+
+fn list_healthy_at<'a>(members: impl Iterator<Item = &'a Node>, expected: usize) -> Result<(), String> {
     let count = |node: &Node| {
         let list = node.get(format!("/nacos/v1/ns/instance/list?serviceName={NAME}")).json();
         list["hosts"].as_array().into_iter().flatten().filter(|host| host["healthy"] == true).count()
     };
-    let counts: Vec<_> = site.cluster.all().map(count).collect();
+    let counts: Vec<_> = members.map(count).collect();
     ensure(counts.iter().all(|count| *count == expected), || format!("not {expected}: {counts:?}"))
 }
 
@@ -74,7 +78,13 @@ fn release_without(site: &mut Site, absent: usize) {
     site.command(gate, &["install", &write(site, gate, SECOND).to_string_lossy(), "--wait"]);
     assert!([other, gate].iter().all(|member| runs(&site.status(*member), SECOND)), "the gate opened early");
     site.servers[2..].iter().for_each(|server| server.set(NEW_FORMAT));
+    let others_are_right = |site: &Site| {
+        list_healthy_at([other, gate].map(|at| site.cluster.node(at)).into_iter(), SECOND.healthy)
+    };
+    eventually(TIMEOUT, || others_are_right(site));
     site.cluster.revive(absent);
+    // Until it has the new version, it probes with the old one.
+    never(OBSERVATION_TIME, || others_are_right(site));
     site.wait_whole();
     assert_deployed(site, SECOND);
     wait_status(site, 0, "is not known to declare a higher version");

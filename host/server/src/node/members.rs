@@ -99,7 +99,6 @@ fn member_handlers(
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(
         registry.plugins.clone(),
-        registry.rollouts.clone(),
         context.secrets.clone(),
         targets,
         context.settings.probe_limits(),
