@@ -224,6 +224,7 @@ async fn wait_for_rollout(
     let mut printed = Vec::new();
     let mut paused_polls = 0;
     let mut has_appeared = false;
+    let mut was_on_probation = false;
     loop {
         let plugins = fetch_plugins(server, name).await?;
         let plugin = select(&plugins, Some(kind), name)?;
@@ -250,12 +251,25 @@ async fn wait_for_rollout(
         let is_replaced = |former: &FormerPluginVersion| {
             has_appeared && former.sha256 == stored.sha256 && former.manifest_sha256 == stored.manifest_sha256
         };
+        let is_supervised = is_on_probation(plugin, stored);
+        let has_lost_probation = was_on_probation && !is_supervised && plugin.rollout.is_some();
+        was_on_probation = is_supervised;
         match installed.map(|version| version.state) {
             None if plugin.obstacle.is_some() => {}
             None if plugin.former.iter().any(is_replaced) => {
                 return Err(Failure::failed(format!("another version of {name} has replaced this one")));
             }
-            Some(State::Active | State::Quarantined) if !is_on_probation(plugin, stored) => {
+            Some(State::Active) if has_lost_probation => {
+                return Err(Failure::failed(format!(
+                    "this version of {name} is active, but the rollout of another one has ended its probation"
+                )));
+            }
+            Some(State::Quarantined) if !is_supervised => {
+                return Err(Failure::failed(format!(
+                    "this version of {name} is active, but in quarantine; `muster plugin status {name}` says why"
+                )));
+            }
+            Some(State::Active) if !is_supervised => {
                 // Any member can still roll it back.
                 let members = read_members(server, name, Some(kind)).await?;
                 if !members.iter().flat_map(availability::plugins).any(|own| is_on_probation(own, stored)) {
