@@ -14,10 +14,12 @@ use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Maximum wait for the active versions of plugins, after which a member serves with those that it has.
+const PLUGIN_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const NOT_CAUGHT_UP: &str = "this node has not caught up with its group yet";
 
 /// The only writer of the node's fitness.
@@ -161,7 +163,22 @@ impl FitnessMonitor {
         while self.is_loading_instances().await {
             sleep(LOAD_POLL_INTERVAL).await;
         }
+        let deadline = Instant::now() + PLUGIN_CATCH_UP_TIMEOUT;
+        while self.runs_outdated_plugin() && Instant::now() < deadline {
+            sleep(LOAD_POLL_INTERVAL).await;
+        }
         self.binder.sync_bindings().await;
+    }
+
+    /// Returns whether this member is about to replace a plugin whose release it has missed.
+    /// An old filter would list what the others hide.
+    fn runs_outdated_plugin(&self) -> bool {
+        self.binder.rollouts.views().iter().any(|view| {
+            let wanted =
+                self.binder.desired.get(&(view.kind, view.name.clone())).and_then(|row| row.active_id());
+            view.obstacle.is_none()
+                && view.active.as_ref().zip(wanted).is_some_and(|(own, wanted)| *own != wanted)
+        })
     }
 
     /// Returns whether ephemeral instances are still being loaded. A node that started without its group
