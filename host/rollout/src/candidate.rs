@@ -32,8 +32,8 @@ pub(crate) struct PluginRollouts {
     pub(crate) history: RolloutHistory,
     /// The trusted file in the plugin directory.
     pub(crate) file: Option<PluginDigests>,
-    /// Whether a file declares a higher version than an active one, with those two.
-    pub(crate) declared: Option<([VersionId; 2], bool)>,
+    /// A file, the versions in use, and whether the file declares a higher version than those.
+    pub(crate) declared: Option<(VersionId, Vec<VersionId>, bool)>,
     /// The guards' verdict on the rollback that the file asks for.
     pub(crate) rollback_check: Option<RollbackCheck>,
     /// This node's latest rejection of a version, for all members.

@@ -175,7 +175,7 @@ impl VersionReporter {
             IgnoredFile::Known => (format!("{replaced}; {install}"), false),
             IgnoredFile::Overtaken => {
                 let reason = "it was there at a start, and is not known to declare a higher version than \
-                              the one that the cluster had activated meanwhile";
+                              the one that was installed meanwhile";
                 (format!("{reason}; {install}"), false)
             }
             IgnoredFile::Refused(reason) => {

@@ -45,7 +45,7 @@ pub struct MemberVersions {
     pub start_file: Option<VersionId>,
     /// The row as it last knew it, not counting the time since it found `start_file`.
     pub mark: Option<RowMark>,
-    /// Whether `file` declares a higher version than the active one, once that is known.
+    /// Whether `file` declares a higher version than the active one and the candidate, once that is known.
     pub is_file_higher: Option<bool>,
     /// Whether the previous version passes the guards of a rollback, once that is known.
     pub may_roll_back: Option<bool>,
@@ -154,7 +154,7 @@ pub enum MemberStep {
     NoteFile,
     /// Record the row's [mark](DesiredPlugin::mark).
     NoteRow,
-    /// Find out whether the file declares a higher version than the active one.
+    /// Find out whether the file declares a higher version than the active one and the candidate.
     ReadVersions,
     /// Find out whether the previous version passes the guards of a rollback.
     CheckRollback,
@@ -394,14 +394,19 @@ impl MemberVersions {
             return None;
         }
         let is_overtaken = self.start_file.as_ref() == Some(&id)
-            && self.mark.as_ref().is_none_or(|mark| row.has_overtaken(&id, mark));
+            && self.mark.as_ref().is_none_or(|mark| row.has_overtaken(&id, overwritten.as_ref(), mark));
         if row.knows(&id) {
             return self.known_file(row, file, &overwritten.filter(|_| !is_overtaken)?);
         }
-        let Some(active) = row.active_id().filter(|_| is_overtaken) else { return Some(offer) };
+        let deployed = row.deployed_versions();
+        if !is_overtaken || deployed.is_empty() {
+            return Some(offer);
+        }
         match self.is_file_higher {
             Some(is_higher) => is_higher.then_some(offer),
-            None if self.has_files(&active) => Some(FileChange::Step(MemberStep::ReadVersions)),
+            None if deployed.iter().all(|version| self.has_files(version)) => {
+                Some(FileChange::Step(MemberStep::ReadVersions))
+            }
             None => Some(FileChange::Waiting),
         }
     }

@@ -183,6 +183,37 @@ fn a_file_at_a_start_replaces_a_missed_version_only_if_it_is_new_and_higher() {
 }
 
 #[test]
+fn a_file_at_a_start_does_not_displace_a_candidate_that_was_installed_meanwhile() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.copy_to_all(0);
+    cluster.members[2].is_connected = false;
+    (0..2).for_each(|member| cluster.copy(member, files(model::DIFFERING, 0)));
+    cluster.settle();
+    cluster.copy(2, files(2, 0));
+    cluster.restart(2, false);
+    cluster.heal();
+    assert_eq!(cluster.row().candidate_files(), Some(&files(model::DIFFERING, 0)));
+    assert_eq!(cluster.running(), [Some(0); 3]);
+}
+
+#[test]
+fn a_revert_at_a_start_rolls_back_the_members_own_candidate_that_became_active_meanwhile() {
+    let mut cluster = Cluster::with_directories(false);
+    cluster.copy_to_all(0);
+    cluster.copy(2, files(1, 0));
+    (0..20).for_each(|_| cluster.run(2));
+    (0..2).for_each(|member| cluster.run(member));
+    assert_eq!(cluster.row().candidate_files(), Some(&files(1, 0)));
+    cluster.members[2].is_connected = false;
+    cluster.settle();
+    assert_eq!(cluster.running()[..2], [Some(1); 2]);
+    cluster.copy(2, files(0, 0));
+    cluster.restart(2, false);
+    cluster.heal();
+    assert_eq!(cluster.running(), [Some(0); 3]);
+}
+
+#[test]
 fn an_outage_brings_a_replaced_lookup_back_only_if_the_active_one_fails() {
     let mut cluster = Cluster::with_directories(true);
     cluster.copy_to_all(0);

@@ -342,7 +342,8 @@ impl Cluster {
         }
     }
 
-    /// Asserts that a file from before the start replaces no version that became active in the meantime.
+    /// Asserts that a file from before the start replaces no version that became active in the meantime,
+    /// except by reverting the candidate whose file the member had.
     fn check_start_file(&self, index: usize, row: &DesiredPlugin, proposal: &RowProposal) {
         let Member { state, left_at, applied, .. } = &self.members[index];
         let (Some(file), Some(active)) = (&state.start_file, row.active_id()) else { return };
@@ -353,7 +354,12 @@ impl Cluster {
             _ => false,
         };
         let missed = self.log.get(*left_at..=*applied).unwrap_or_default();
-        if is_request && missed.iter().any(|earlier| earlier.active_id() != row.active_id()) {
+        let had_file = state.handled_file.iter().any(|handled| handled.is(&active));
+        let is_revert = had_file && row.previous.iter().any(|previous| previous.is(file));
+        let missed = missed.iter().skip_while(|earlier| {
+            is_revert && earlier.candidate.iter().any(|candidate| candidate.serial == row.active_serial)
+        });
+        if is_request && missed.clone().any(|earlier| earlier.active_id() != row.active_id()) {
             assert!(!row.knows(file) && number(file) > number(&active), "{proposal:#?} {state:#?} {row:#?}");
         }
     }
@@ -384,8 +390,9 @@ impl Cluster {
                 }
                 MemberStep::NoteRow => state.mark = Some(row.mark()),
                 MemberStep::ReadVersions => {
-                    let declared = |files: &Option<PluginDigests>| number(&files.as_ref().unwrap().id());
-                    state.is_file_higher = Some(declared(&state.file) > declared(&row.active));
+                    let own = number(&state.file.as_ref().unwrap().id());
+                    state.is_file_higher =
+                        Some(row.deployed_versions().iter().all(|other| own > number(other)));
                 }
                 MemberStep::CheckRollback => state.may_roll_back = Some(!self.refuses_rollbacks),
             }

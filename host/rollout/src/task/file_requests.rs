@@ -15,11 +15,16 @@ impl RolloutTask {
     /// Compares the versions that the file and the active version declare. Only their components know them.
     pub(super) async fn read_versions(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         let file = self.plugin(identity).file.as_ref().map(PluginDigests::id);
-        let Some((file, active)) = file.zip(row.active_id()) else { return };
+        let Some(file) = file else { return };
         let own = self.declared_version(identity, &file).await;
-        let other = self.declared_version(identity, &active).await;
-        let is_higher = own.zip(other).is_some_and(|(own, other)| own.cmp_precedence(&other).is_gt());
-        self.plugin(identity).declared = Some(([file, active], is_higher));
+        let deployed = row.deployed_versions();
+        let mut is_higher = true;
+        for version in &deployed {
+            let other = self.declared_version(identity, version).await;
+            is_higher &=
+                own.as_ref().zip(other).is_some_and(|(own, other)| own.cmp_precedence(&other).is_gt());
+        }
+        self.plugin(identity).declared = Some((file, deployed, is_higher));
     }
 
     async fn declared_version(

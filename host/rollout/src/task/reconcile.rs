@@ -120,8 +120,8 @@ impl RolloutTask {
         let plugin = self.plugins.entry(identity.clone()).or_default();
         let from_directory = entry.trusted().filter(|files| files.origin == VersionOrigin::Directory);
         let from_directory = from_directory.map(|files| &files.digests).chain(&plugin.file);
-        let declared = plugin.declared.as_ref().filter(|([file, active], _)| {
-            plugin.file.iter().any(|own| own.is(file)) && row.active.iter().any(|own| own.is(active))
+        let declared = plugin.declared.as_ref().filter(|(file, deployed, _)| {
+            plugin.file.iter().any(|own| own.is(file)) && *deployed == row.deployed_versions()
         });
         MemberVersions {
             node: self.cluster.node,
@@ -139,7 +139,7 @@ impl RolloutTask {
             handled_file: entry.handled_file,
             start_file: entry.start_file,
             mark: entry.mark,
-            is_file_higher: declared.map(|(_, is_higher)| *is_higher),
+            is_file_higher: declared.map(|(.., is_higher)| *is_higher),
             may_roll_back: plugin.rollback_check.as_ref().map(|check| check.refusal.is_none()),
             trial: plugin.candidate.as_ref().map(LocalCandidate::summary),
             refusal: plugin.refusal.clone(),

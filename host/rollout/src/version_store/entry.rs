@@ -92,7 +92,7 @@ impl PluginEntry {
         self.start_file = Some(file);
         // Earlier releases kept no mark.
         if self.mark.is_none() && self.active.is_some() && !self.is_provisional {
-            self.mark = Some(RowMark { active: self.active.clone(), serials: None });
+            self.mark = Some(RowMark { active: self.active.clone(), serials: None, candidate: None });
         }
     }
 
