@@ -131,7 +131,8 @@ impl ServiceClient<'_> {
                     ephemeral: Some(state.ephemeral),
                 };
                 if *exists {
-                    self.write(UpdateService { settings, expected_version: None }).await
+                    self.write(UpdateService { settings, expected_version: None, replace_metadata: true })
+                        .await
                 } else {
                     self.write(CreateService { settings }).await
                 }
@@ -146,6 +147,7 @@ impl ServiceClient<'_> {
                     health_checker: check.checker.to_json(),
                     metadata: Some(json!(check.metadata).to_string()),
                     expected_version: None,
+                    replace_metadata: true,
                 };
                 self.write(request).await
             }

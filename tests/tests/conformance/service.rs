@@ -102,6 +102,38 @@ fn n133_put_replaces_threshold_metadata_and_selector_but_not_clusters() {
 }
 
 #[test]
+fn updates_keep_the_own_keys_that_they_omit() {
+    let s = name("db");
+    let own = encode("muster.single-primary=true,muster.keep=true,team=a");
+    service_v1("POST", &format!("serviceName={s}&metadata={own}")).ok();
+    register(node(), &s, &addr(), "&ephemeral=false");
+    let stored = || service_v1("GET", &format!("serviceName={s}")).json();
+    let update = |route: &str, more: &str| {
+        let reply = node().put(format!("/nacos/{route}?serviceName={s}&{more}"));
+        assert_eq!(reply.status, 200, "{route}: {}", reply.body);
+    };
+    for route in ["v1/ns/service", "v2/ns/service", "v3/admin/ns/service"] {
+        update(route, "protectThreshold=0");
+        assert_eq!(stored()["metadata"], json!({"muster.keep": "true", "muster.single-primary": "true"}));
+    }
+    update("v1/ns/service", "protectThreshold=0&metadata=muster.keep%3Dfalse");
+    assert_eq!(stored()["metadata"], json!({"muster.keep": "false", "muster.single-primary": "true"}));
+    update("v1/ns/service", "protectThreshold=0&replaceMetadata=true");
+    assert_eq!(stored()["metadata"], json!({}));
+
+    let checker = encode(r#"{"type":"TCP"}"#);
+    let check =
+        format!("clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
+    update("v1/ns/cluster", &format!("{check}&metadata={}", encode("muster.check.rise=7,room=b")));
+    for route in ["v1/ns/cluster", "v3/admin/ns/cluster"] {
+        update(route, &check);
+        assert_eq!(stored()["clusters"][0]["metadata"], json!({"muster.check.rise": "7"}));
+    }
+    update("v1/ns/cluster", &format!("{check}&replaceMetadata=true"));
+    assert_eq!(stored()["clusters"][0]["metadata"], json!({}));
+}
+
+#[test]
 fn n134_n135_n136_service_detail() {
     let (s, unknown) = (name("orders"), name("nobody"));
     register(node(), &s, &addr(), "&groupName=G&clusterName=C1");

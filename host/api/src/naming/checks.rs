@@ -22,6 +22,9 @@ types! {
         pub metadata: Option<String>,
         /// The `version` of `/v3/admin/muster/services/detail`. If it has changed, the response is 409.
         pub expected_version: Option<String>,
+        /// Also remove the `muster.*` keys that `metadata` omits. `expectedVersion` implies it.
+        #[serde(default)]
+        pub replace_metadata: bool,
     }
 
     /// Validate a health checker without storing it.

@@ -20,12 +20,15 @@ types! {
 
     /// Replace the threshold, metadata and selector of a service.
     ///
-    /// Omitted values are reset.
+    /// Omitted values are reset, except for the metadata keys `muster.*`.
     pub struct UpdateService {
         #[serde(flatten)]
         pub settings: ServiceSettingsParams,
         /// The `version` of `/v3/admin/muster/services/detail`. If it has changed, the response is 409.
         pub expected_version: Option<String>,
+        /// Also remove the `muster.*` keys that `metadata` omits. `expectedVersion` implies it.
+        #[serde(default)]
+        pub replace_metadata: bool,
     }
 
     pub struct ServiceSettingsParams {

@@ -10,6 +10,7 @@ pub(crate) mod condition;
 pub(crate) mod health;
 pub(crate) mod instance;
 pub(crate) mod operator;
+mod own_keys;
 pub(crate) mod push_state;
 pub(crate) mod service;
 pub(crate) mod subscribers;

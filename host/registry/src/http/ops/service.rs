@@ -1,7 +1,7 @@
 //! Operations on services and service clusters.
 
 use super::done;
-use super::{catch_up, check_options, checker, condition};
+use super::{catch_up, check_options, checker, condition, own_keys};
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
@@ -42,11 +42,12 @@ pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
 
 /// Replaces a service's threshold, metadata and selector (N132, N133).
 pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> HttpResult {
-    let (service, metadata) = split(form)?;
+    let (service, settings) = split(form)?;
     catch_up::with_service(call, &service).await?;
     let _guard = condition::check(call, &service).await?;
-    warn_of_unknown_keys(&service, MetadataOwner::Service, &metadata.metadata);
-    call.app.naming.update_service(service, metadata).await?;
+    warn_of_unknown_keys(&service, MetadataOwner::Service, &settings.metadata);
+    let metadata = own_keys::keep(call, &service, settings.metadata, |stored| Some(&stored.metadata)).await?;
+    call.app.naming.update_service(service, ServiceMetadata { metadata, ..settings }).await?;
     Ok(done(call))
 }
 
@@ -211,6 +212,9 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
     let (checker, warnings) = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
+    let metadata =
+        own_keys::keep(call, &service, metadata, |stored| Some(&stored.clusters.get(cluster)?.metadata))
+            .await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     check_options::admit_cluster(call, &service, cluster, &settings)?;
     let _guard = condition::check(call, &service).await?;
