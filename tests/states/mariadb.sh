@@ -46,13 +46,13 @@ leave_read_only() { sql 'SET GLOBAL read_only = OFF'; }
 enter_locked_for_a_backup() { launch backup sql 'FLUSH TABLES WITH READ LOCK; DO SLEEP(3600)'; }
 leave_locked_for_a_backup() { crash backup; }
 
-# As a TCP check does. A login in between resets the server's count.
+# As probes that time out do. A login in between resets the server's count.
 abandon_handshakes() { for _ in {1..210}; do read -rn1 </dev/tcp/127.0.0.2/3306; done; }
 is_blocked() { abandon_handshakes; prints 1129 can_read; }
 enter_blocked_address() { await is_blocked; }
 leave_blocked_address() { mariadb-admin --no-defaults --user=root --socket=server.sock flush-hosts; }
 enter_unfinished_handshakes_with_the_raised_limit() {
-    sql "$(grep -o 'SET GLOBAL max_connect_errors = [0-9]*' "$STATES/../../host/docs/operations/database-checks.md")"
+    sql "$(grep -o 'SET GLOBAL max_connect_errors = [0-9]*' "$STATES/../../host/docs/reference/check-codes.md")"
     abandon_handshakes
 }
 leave_unfinished_handshakes_with_the_raised_limit() { :; }

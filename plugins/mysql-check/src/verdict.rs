@@ -26,8 +26,8 @@ fn explain_block(error: &MySqlError) -> Option<String> {
     let MySqlError::Login { code, .. } = error else { return None };
     let explanation = match code {
         1129 => {
-            "the server has blocked this member's address after unfinished handshakes, such as those of a \
-             TCP check; run `mysqladmin flush-hosts` on the server, and raise max_connect_errors"
+            "the server has blocked this member's address after unfinished handshakes, such as probes \
+             that timed out; run `mysqladmin flush-hosts` on the server, and raise max_connect_errors"
         }
         // MySQL, MariaDB.
         3955 | 4150 => {

@@ -2,6 +2,7 @@
 //! and sends an expected text.
 
 mod certificate;
+mod mysql;
 
 use muster_sdk::health_check::*;
 
@@ -27,7 +28,7 @@ impl HealthCheck for Tcp {
         too_long.into_iter().chain(Tls::of(settings).err()).collect()
     }
 
-    fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
+    fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let tls = Tls::of(settings)?;
         let mut connection = match net.connect(None) {
             Ok(connection) => connection,
@@ -38,8 +39,12 @@ impl HealthCheck for Tcp {
         {
             return Ok(error.verdict("tcp"));
         }
+        let (request, expected) = (settings.text("send"), settings.text("expect"));
+        if target.port == mysql::PORT && tls.is_none() && request.is_empty() && expected.is_empty() {
+            let _ = mysql::finish_handshake(&mut connection); // only the open port decides
+        }
         let certificate = tls.and_then(|_| connection.peer_certificate());
-        let verdict = converse(&mut connection, settings.text("send"), settings.text("expect"));
+        let verdict = converse(&mut connection, request, expected);
         let verdict = verdict.unwrap_or_else(|error| error.verdict("tcp"));
         Ok(certificate::check_expiry(verdict, certificate, settings, "tcp.certificate-expiring")?)
     }
@@ -88,6 +93,25 @@ mod tests {
         let net = FakeNet::new().accepts(Script::new());
         assert_eq!(outcome(&net), (Outcome::Passed, String::new()));
         assert_eq!((net.connections(), net.written(0)), (1, Vec::new()));
+    }
+
+    #[test]
+    fn handshake_of_mysql_is_finished_and_never_decides() {
+        let greeting = || Script::new().send(*b"\x02\0\0\0\x0a8");
+        let login = |reply: &'static [u8]| greeting().answer(move |_| reply.to_vec());
+        for (script, ending) in [
+            (login(b"\x01\0\0\x02\xff"), &b"mysql_native_password\0"[..]),
+            (login(b"\x01\0\0\x02\xfe").answer(|_| b"\x01\0\0\x04\xff".to_vec()), b"\0\0\0\x03"),
+            (login(b"\x01\0\0\x02\0"), b"\x01\0\0\0\x01"),
+            (Script::new().send("SSH-2.0-server\r\n"), b""),
+            (Script::new().fail(DialError::TimedOut), b""),
+        ] {
+            let net = FakeNet::new().accepts(script);
+            let verdict = Tcp::check(&Target::at("10.0.0.1", 3306), &Settings::default(), &net).unwrap();
+            let written = net.written(0);
+            assert_eq!(verdict, Verdict::passed());
+            assert!(written.ends_with(ending) && written.is_empty() == ending.is_empty(), "{written:?}");
+        }
     }
 
     #[test]

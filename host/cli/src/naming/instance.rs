@@ -223,9 +223,6 @@ async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) 
     Ok(())
 }
 
-/// MySQL counts a connection without a handshake against `max_connect_errors`.
-const MYSQL_PORT: u16 = 3306;
-
 const COLUMNS: [&str; 6] = ["ADDRESS", "CLUSTER", "HEALTH", "ENABLED", "WEIGHT", "METADATA"];
 
 fn cells(instance: &InstanceState) -> Vec<String> {
@@ -328,14 +325,6 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
     if target.matching(&after).iter().any(is_overridden) {
         let command = target.command("show", &client);
         warn(format!("an earlier update of this instance overrides some values; see `{command}`"));
-    }
-    let is_tcp = after.check(&instance.cluster_name).is_some_and(|check| check.kind() == "TCP");
-    if is_tcp && instance.port == MYSQL_PORT {
-        warn(format!(
-            "its check is TCP. If this is MySQL or MariaDB, it blocks the members' hosts after 100 probes: \
-             run `muster service check {} MYSQL user=USER pwd=secret:NAME` now",
-            client.arguments()
-        ));
     }
     Ok(())
 }
