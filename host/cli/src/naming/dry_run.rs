@@ -67,15 +67,15 @@ pub(super) fn warn_of_copies(subject: &str, copied: usize) {
 }
 
 /// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass.
-/// Returns whether they do.
+/// Returns whether they do. Fails if the check's account is too weak for it.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
     state: &ServiceContents,
     (cluster, check): (&str, &ClusterSettings),
     time_limit: Duration,
-) -> bool {
+) -> Result<bool, Failure> {
     if check.checker.is_none() {
-        return true;
+        return Ok(true);
     }
     let subject = format!("the new check of {}", client.label());
     let (instances, copied) = without_copies(state, cluster);
@@ -87,6 +87,14 @@ pub(super) async fn passes_or_warn(
     let results = probes.buffer_unordered(BRIEF_CONCURRENCY).take_until(tokio::time::sleep(time_limit));
     let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
     warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
+    if let Some((address, result)) = results.iter().find(|(_, result)| lacks_grant(result)) {
+        let text = format!("{subject} cannot follow the replication; {address}: {}", result.message);
+        // The timing of a check in use must remain adjustable.
+        if !follows_replication(state, cluster) {
+            return Err(Failure::failed(format!("{text}. Nothing was saved")));
+        }
+        warn(text);
+    }
     let not_probed = healthy.count() - results.len();
     let others = results.iter().filter(|(_, result)| !is_pass(result));
     let (inconclusive, failed): (Vec<_>, Vec<_>) =
@@ -100,7 +108,17 @@ pub(super) async fn passes_or_warn(
     if not_probed > 0 {
         warn(format!("{subject} could not be tried on {} in time", count(not_probed, "healthy instance")));
     }
-    failed.len() + inconclusive.len() + not_probed == 0
+    Ok(failed.len() + inconclusive.len() + not_probed == 0)
+}
+
+/// Returns whether the check's account may not see the replication of a database.
+fn lacks_grant(result: &CheckTestResult) -> bool {
+    result.code.ends_with(".missing-grant")
+}
+
+fn follows_replication(state: &ServiceContents, cluster: &str) -> bool {
+    let setting = state.check(cluster).and_then(|check| check.health_checker.settings.get("replication"));
+    setting.is_some_and(|value| value == "follow")
 }
 
 /// Prints each likely mistake that the probes have found once.
@@ -145,7 +163,8 @@ pub(super) async fn run(
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
     warn_of_mistakes("the check", tests.iter().filter_map(|(_, test)| test.result.as_ref()));
     let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| must_pass(instance));
-    let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
+    let is_accepted = |result| is_pass(result) && !lacks_grant(result);
+    let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_accepted));
     let to_json = |(address, test): &(String, CheckTest)| {
         json!({
             "address": address,

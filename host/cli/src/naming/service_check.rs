@@ -202,7 +202,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
         }
         validated.warnings.into_iter().for_each(warn);
         all_pass =
-            dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
+            dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await?;
         Request::replace_check(cluster, &check)
     };
     client.send(&request).await?;

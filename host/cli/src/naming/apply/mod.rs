@@ -102,7 +102,7 @@ async fn apply(
     }
     admit_services(&plans).await?;
     admit_bindings(&binding_changes)?;
-    let all_pass = try_checks(arguments, &plans, &binding_changes).await;
+    let all_pass = try_checks(arguments, &plans, &binding_changes).await?;
 
     let mut progress = Progress { arguments, applied: 0, failure: None };
     let mut reports = Vec::new();
@@ -197,7 +197,11 @@ impl Progress<'_> {
 }
 
 /// Probes with the checks that change, and warns unless the healthy instances pass. Returns whether they do.
-async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: &[BindingChange]) -> bool {
+async fn try_checks(
+    arguments: &ApplyArgs,
+    plans: &[ServicePlan<'_>],
+    bindings: &[BindingChange],
+) -> Result<bool, Failure> {
     let clock = Clock::system();
     let start = clock.now();
     let time_limit = || match arguments.exit_code {
@@ -215,7 +219,8 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
             match &change.request {
                 Request::ReplaceCheck { cluster, check } => {
                     warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
-                    all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
+                    all_pass &=
+                        dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await?;
                 }
                 Request::RemoveCheck { cluster } => {
                     warn_of_lost_roles(client, state, cluster, None);
@@ -225,7 +230,7 @@ async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: 
             }
         }
     }
-    all_pass
+    Ok(all_pass)
 }
 
 /// Returns the checks that the file adds or changes.
