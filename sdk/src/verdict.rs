@@ -34,6 +34,9 @@ impl Verdict {
     }
 
     /// Attaches a fact about the instance, such as `role` = `primary`.
+    ///
+    /// The node follows the replication of a database by `role`, the server's `id`, and as `source` the `id`
+    /// of the server from which it streams now.
     #[must_use]
     pub fn fact(mut self, key: &str, value: impl Into<String>) -> Self {
         self.facts.push((key.to_owned(), value.into()));

@@ -17,6 +17,16 @@ const SYNCED: &str = "4";
 const GROUP_STATEMENT: &str = "SELECT MAX(IF(MEMBER_ID = @@server_uuid, MEMBER_STATE, NULL)), \
      2 * SUM(MEMBER_STATE <> 'UNREACHABLE') > COUNT(*) FROM performance_schema.replication_group_members";
 
+pub(crate) fn is_galera(variables: &Variables) -> bool {
+    // Some builds have `wsrep_on` without a provider, and then run alone.
+    let has_provider = !matches!(variables.get("wsrep_provider"), None | Some("" | "none"));
+    has_provider && variables.is_on("wsrep_on") != Some(false)
+}
+
+pub(crate) fn has_group(variables: &Variables) -> bool {
+    variables.get("group_replication_group_name").is_some_and(|name| !name.is_empty())
+}
+
 /// A condition that keeps a server from being a full member of its cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClusterProblem {
@@ -41,11 +51,9 @@ impl ClusterProblem {
         session: &mut Session<impl Connection>,
         variables: &Variables,
     ) -> Result<Option<Self>, MySqlError> {
-        // Some builds have `wsrep_on` without a provider, and then run alone.
-        let has_provider = !matches!(variables.get("wsrep_provider"), None | Some("" | "none"));
-        if has_provider && variables.is_on("wsrep_on") != Some(false) {
+        if is_galera(variables) {
             Self::query_galera(session, variables)
-        } else if variables.get("group_replication_group_name").is_some_and(|name| !name.is_empty()) {
+        } else if has_group(variables) {
             Self::query_group(session)
         } else {
             Ok(None)

@@ -11,6 +11,8 @@ mod auth;
 mod cluster;
 mod comparison;
 mod error;
+mod identity;
+mod lineage;
 mod login;
 mod options;
 mod query;
@@ -80,6 +82,7 @@ impl HealthCheck for MySql {
             )
             .default("warn"),
         )
+        .setting(lineage::setting())
         .setting(comparison::query_setting())
         .setting(comparison::expect_setting())
     }

@@ -1,6 +1,7 @@
 //! The settings of one check.
 
 use crate::comparison::{self, Comparison};
+use crate::lineage;
 use muster_sdk::health_check::*;
 
 /// The rules that map a result to a verdict.
@@ -47,6 +48,7 @@ pub(crate) struct CheckOptions<'a> {
     /// In seconds.
     pub(crate) max_lag: Option<u64>,
     pub(crate) writable_replica: WritableReplica,
+    pub(crate) follows_replication: bool,
 }
 
 impl<'a> CheckOptions<'a> {
@@ -63,6 +65,7 @@ impl<'a> CheckOptions<'a> {
             connect_timeout: settings.millis("connect-timeout")?,
             max_lag: settings.number("max-lag")?,
             writable_replica: writable_replica(settings)?,
+            follows_replication: lineage::is_followed(settings),
         })
     }
 }

@@ -60,13 +60,18 @@ impl<C: Connection> Session<C> {
     /// Runs a statement that changes nothing. Returns `None` if the server refuses it, which leaves the
     /// connection as it was.
     pub(crate) fn query_if_allowed(&mut self, statement: &str) -> Result<Option<Table>, MySqlError> {
+        self.try_query(statement).map(Result::ok)
+    }
+
+    /// Like [`Self::query_if_allowed`], but returns the error code of a refusal.
+    pub(crate) fn try_query(&mut self, statement: &str) -> Result<Result<Table, u16>, MySqlError> {
         let was_finished = self.is_finished;
         match self.query(statement) {
-            Err(MySqlError::Server { .. }) => {
+            Err(MySqlError::Server { code, .. }) => {
                 self.is_finished = was_finished;
-                Ok(None)
+                Ok(Err(code))
             }
-            result => result.map(Some),
+            result => result.map(Ok),
         }
     }
 

@@ -10,7 +10,7 @@ impl Variables {
     pub(crate) fn of(table: &Table) -> Self {
         let pairs = table.rows.iter().filter_map(|row| {
             let [Some(name), Some(value), ..] = &row[..] else { return None };
-            Some((sanitize(name, 32).to_ascii_lowercase(), sanitize(value, 64)))
+            Some((sanitize(name, 64).to_ascii_lowercase(), sanitize(value, 64)))
         });
         Self(pairs.collect())
     }

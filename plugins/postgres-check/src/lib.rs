@@ -5,6 +5,9 @@
 #[path = "../../mysql-check/src/comparison.rs"]
 mod comparison;
 mod error;
+mod identity;
+#[path = "../../mysql-check/src/lineage.rs"]
+mod lineage;
 mod session;
 mod status;
 
@@ -28,6 +31,7 @@ impl HealthCheck for Postgres {
                     .default("any"),
             )
             .setting(Setting::integer("max-lag", 0, i32::MAX, "seconds that a replica may lag"))
+            .setting(lineage::setting())
             .setting(comparison::query_setting())
             .setting(comparison::expect_setting())
             .with_tls()
@@ -68,10 +72,14 @@ fn probe<N: Net>(
 ) -> Result<Verdict, Error> {
     let required_role = settings.text("role");
     let max_lag = settings.number("max-lag").map_err(Error::Settings)?;
-    let mut verdict = Status::query(&mut session)?.verdict(required_role, max_lag);
+    let status = Status::query(&mut session)?;
+    let mut verdict = status.verdict(required_role, max_lag);
     let is_required_primary = required_role == "primary" && verdict.outcome == Outcome::Passed;
     if is_required_primary && let Some(warning) = status::write_problem(&mut session)? {
         verdict = Verdict { facts: verdict.facts, ..warning };
+    }
+    if lineage::is_followed(settings) {
+        verdict = identity::add(&mut session, status, verdict)?;
     }
     // On the wrong server, the query's result would hide the role.
     if let Some(comparison) = Comparison::of(settings).filter(|_| verdict.outcome != Outcome::Failed) {

@@ -31,12 +31,14 @@ const WRITE_QUERY: &str = "\
         AND current_setting('synchronous_commit') NOT IN ('off', 'local') \
         AND NOT EXISTS (SELECT FROM pg_stat_replication)";
 
-const UNEXPECTED_ROW: Error = Error::Protocol("the status query returned an unexpected row");
+pub(crate) const UNEXPECTED_ROW: Error = Error::Protocol("the status query returned an unexpected row");
 
 /// The role of a server.
 #[derive(Clone, Copy)]
 pub(crate) enum Status {
-    Primary,
+    Primary {
+        is_aurora: bool,
+    },
     /// Has no details if the server does not support them, or hides them from the account.
     Replica(Option<Replication>),
 }
@@ -63,7 +65,7 @@ impl Status {
         let row = session.query_row(ROLE_QUERY)?;
         let [replica, aurora] = &row[..] else { return Err(UNEXPECTED_ROW) };
         match (boolean(replica)?, boolean(aurora)?) {
-            (false, _) => Ok(Self::Primary),
+            (false, is_aurora) => Ok(Self::Primary { is_aurora }),
             (true, true) => Ok(Self::Replica(None)),
             (true, false) => Self::query_replication(session),
         }
@@ -83,11 +85,15 @@ impl Status {
         // Only a replica that streams can know that it lacks nothing.
         let lag_seconds = (link == Link::Streaming || lag > 0).then_some(lag);
         let replication = Replication { link, lag_seconds };
-        Ok(if boolean(replica)? { Self::Replica(Some(replication)) } else { Self::Primary })
+        Ok(if boolean(replica)? {
+            Self::Replica(Some(replication))
+        } else {
+            Self::Primary { is_aurora: false }
+        })
     }
 
     pub(crate) fn verdict(self, required_role: &str, max_lag: Option<u64>) -> Verdict {
-        let role = if matches!(self, Self::Primary) { "primary" } else { "replica" };
+        let role = if matches!(self, Self::Primary { .. }) { "primary" } else { "replica" };
         let verdict = match self {
             _ if !["any", role].contains(&required_role) => {
                 Verdict::failed("postgres.role", format!("the server is a {role}, not a {required_role}"))
@@ -134,7 +140,7 @@ pub(crate) fn write_problem(session: &mut Session<impl Connection>) -> Result<Op
     Ok(boolean(lacks_replicas)?.then(|| Verdict::warning("postgres.no-replicas", message)))
 }
 
-fn boolean(column: &str) -> Result<bool, Error> {
+pub(crate) fn boolean(column: &str) -> Result<bool, Error> {
     match column {
         "t" => Ok(true),
         "f" => Ok(false),

@@ -70,6 +70,24 @@ fn only_a_streaming_replica_has_a_lag_of_zero() {
 }
 
 #[test]
+fn primary_has_an_id_only_if_the_account_would_see_sources() {
+    let (primary, replica) = (["f", "f", "0"], ["t", "t", "0"]);
+    for (state, response, code, last_fact) in [
+        (primary, row(["7/2", "t", "t"]), "", ("id", "7/2")),
+        (primary, row(["7/2", "f", "t"]), "postgres.missing-grant", ("role", "primary")),
+        (primary, row(["7/2", "f", "f"]), "", ("role", "primary")),
+        (primary, [error("42501", "no"), message(b'Z', b"I")].concat(), "", ("role", "primary")),
+        (replica, row(["7/2"]), "", ("source", "7/2")),
+        (replica, message(b'Z', b"I"), "", ("lag-seconds", "0")),
+    ] {
+        let net = server([logged_in(), status(state), response].concat());
+        let verdict = check(&[("replication", "follow")], &net);
+        let (key, value) = verdict.facts.last().unwrap();
+        assert_eq!((&*verdict.code, (&**key, &**value)), (code, last_fact));
+    }
+}
+
+#[test]
 fn pooled_connection_is_reused_and_replaced_if_it_fails() {
     let net = FakeNet::new().has_kept(Script::new().send(row(["f", "f"])));
     assert_eq!((check(&[], &net).outcome, net.connections()), (Outcome::Passed, 1));

@@ -5,6 +5,8 @@
 mod client;
 mod error;
 mod info;
+#[path = "../../mysql-check/src/lineage.rs"]
+mod lineage;
 mod status;
 
 use client::Client;
@@ -23,6 +25,7 @@ impl HealthCheck for Redis {
                 Setting::choice("role", &["any", "primary", "replica"], "the role that the server must have")
                     .default("any"),
             )
+            .setting(lineage::setting())
             .with_tls()
     }
 
@@ -34,7 +37,8 @@ impl HealthCheck for Redis {
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let role = settings.text("role");
         let password = settings.text("password");
-        let pooled = net.kept().and_then(|connection| probe(Client::new(connection), None, role, net).ok());
+        let pooled =
+            net.kept().and_then(|connection| probe(Client::new(connection), None, settings, net).ok());
         if let Some(verdict) = pooled {
             return Ok(verdict);
         }
@@ -46,7 +50,7 @@ impl HealthCheck for Redis {
         };
         let tls = tls.as_ref();
         let login = login.as_deref();
-        let result = connect(net, tls).and_then(|client| match probe(client, login, role, net) {
+        let result = connect(net, tls).and_then(|client| match probe(client, login, settings, net) {
             // twemproxy closes the connection on `INFO`, and drops the replies to earlier commands.
             Err(Error::Dial(DialError::Closed)) => {
                 ping(&mut connect(net, tls)?, login, &[])?;
@@ -73,11 +77,11 @@ fn connect<N: Net>(net: &N, tls: Option<&Tls>) -> Result<Client<N::Connection>, 
 fn probe<N: Net>(
     mut client: Client<N::Connection>,
     login: Option<&[&str]>,
-    required_role: &str,
+    settings: &Settings,
     net: &N,
 ) -> Result<Verdict, Error> {
     ping(&mut client, login, &status::COMMANDS)?;
-    let verdict = status::verdict(&mut client, required_role)?;
+    let verdict = status::verdict(&mut client, settings.text("role"), lineage::is_followed(settings))?;
     net.keep(client.into_connection(), &[]);
     Ok(verdict)
 }

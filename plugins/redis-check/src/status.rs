@@ -12,9 +12,14 @@ pub(crate) const COMMANDS: [&[&str]; 2] = [&["INFO", "replication"], &["INFO", "
 const NO_ROLE: &str = "the server does not report its role";
 
 /// Reads the replies to [`COMMANDS`], requests the details that they call for, and returns the verdict.
-pub(crate) fn verdict(client: &mut Client<impl Connection>, required_role: &str) -> Result<Verdict, Error> {
+pub(crate) fn verdict(
+    client: &mut Client<impl Connection>,
+    required_role: &str,
+    follows_replication: bool,
+) -> Result<Verdict, Error> {
     let replication = client.receive()?;
     let cluster = client.receive()?;
+    let is_in_cluster = is_cluster(&cluster);
     let role_error = replication.as_ref().err().cloned();
     let info = Info(replication.unwrap_or_default());
     let verdict = match info.role() {
@@ -22,7 +27,7 @@ pub(crate) fn verdict(client: &mut Client<impl Connection>, required_role: &str)
             Verdict::failed("redis.role", format!("the server is a {role}, not a {required_role}"))
         }
         role => {
-            let cluster_warning = match cluster_problem(client, cluster)? {
+            let cluster_warning = match cluster_problem(client, &cluster)? {
                 // The failure has no role: the rest of the cluster may have replaced this primary.
                 Some(failure) if failure.outcome == Outcome::Failed => return Ok(failure),
                 warning => warning,
@@ -38,19 +43,31 @@ pub(crate) fn verdict(client: &mut Client<impl Connection>, required_role: &str)
             problem.or(cluster_warning).unwrap_or_else(Verdict::passed)
         }
     };
-    Ok(match info.role() {
+    let verdict = match info.role() {
         Some(role @ "replica") => {
             verdict.fact("role", role).fact("link", if info.is_linked() { "up" } else { "down" })
         }
         Some(role) => verdict.fact("role", role),
         None => verdict,
+    };
+    Ok(match (info.role(), info.field("master_replid")) {
+        _ if !follows_replication => verdict,
+        _ if is_in_cluster => verdict.fact("topology", "multi-primary"),
+        // The id names a history, which replicas share with their primary.
+        (Some("primary"), Some(history)) => verdict.fact("id", history),
+        (Some(_), Some(history)) if info.is_linked() => verdict.fact("source", history),
+        _ => verdict,
     })
 }
 
+fn is_cluster(section: &Reply) -> bool {
+    section.as_ref().is_ok_and(|text| text.lines().any(|line| line == "cluster_enabled:1"))
+}
+
 /// `section` is the reply to `INFO cluster`. An account that is denied `INFO` may still have `CLUSTER INFO`.
-fn cluster_problem(client: &mut Client<impl Connection>, section: Reply) -> Result<Option<Verdict>, Error> {
+fn cluster_problem(client: &mut Client<impl Connection>, section: &Reply) -> Result<Option<Verdict>, Error> {
     let is_denied = section.as_ref().is_err_and(|error| error.starts_with("NOPERM"));
-    let is_enabled = Info(section.unwrap_or_default()).field("cluster_enabled") == Some("1");
+    let is_enabled = is_cluster(section);
     if !is_enabled && !is_denied {
         return Ok(None);
     }

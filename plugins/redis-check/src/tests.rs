@@ -41,6 +41,22 @@ fn role_and_link_determine_the_verdict() {
 }
 
 #[test]
+fn history_is_the_id_of_a_primary_and_the_source_of_a_linked_replica() {
+    let follow = [("replication", "follow")];
+    let last_fact = |settings: &[(&str, &str)], bytes: String| {
+        let (key, value) = check(settings, &server(bytes)).facts.pop().unwrap();
+        format!("{key}={value}")
+    };
+    let with_history = |info: &str| replies(&format!("{info}\r\nmaster_replid:a1\r\n"));
+    assert_eq!(last_fact(&follow, with_history("role:master")), "id=a1");
+    assert_eq!(last_fact(&follow, with_history("role:slave\r\nmaster_link_status:up")), "source=a1");
+    assert_eq!(last_fact(&follow, with_history("role:slave\r\nmaster_link_status:down")), "link=down");
+    assert_eq!(last_fact(&[], with_history("role:master")), "role=primary");
+    let cluster = ["role:master\r\nmaster_replid:a1", "cluster_enabled:1", "cluster_state:ok"].map(text);
+    assert_eq!(last_fact(&follow, format!("+PONG\r\n{}", cluster.concat())), "topology=multi-primary");
+}
+
+#[test]
 fn full_primary_warns_only_if_it_cannot_evict() {
     for (limit, policy, expires, code) in [
         (99, "noeviction", 1, "redis.out-of-memory"),

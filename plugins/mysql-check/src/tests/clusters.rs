@@ -3,7 +3,7 @@
 use super::replicas::{COLUMNS, RUNNING};
 use super::*;
 
-fn server_with_responses<const N: usize>(responses: [Vec<u8>; N]) -> FakeNet {
+pub(super) fn server_with_responses<const N: usize>(responses: [Vec<u8>; N]) -> FakeNet {
     let login =
         Script::new().send(greeting("8.4.3", "mysql_native_password", CAPABILITIES)).answer(|_| ok(2));
     let script = responses.into_iter().fold(login, |script, response| script.answer(move |_| response));

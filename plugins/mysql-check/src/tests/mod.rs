@@ -1,6 +1,7 @@
 //! Tests against scripted servers.
 
 mod clusters;
+mod lineage;
 mod replicas;
 mod server;
 
