@@ -78,7 +78,7 @@ fn services_and_instances_are_managed_and_watched() {
     assert_eq!(json(&node, "instance show web 127.0.0.5:80")["enabled"], true);
     prints(&node, 1, "instance disable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
     prints(&node, 2, "instance show web 127.0.0.5", "HOST:PORT");
-    prints(&node, 0, "instance register db 127.0.0.5:3306", "`muster service check -n public db MYSQL user=");
+    exits(&node, 0, "instance register db 127.0.0.5:3306");
     exits(&node, 0, "instance deregister db 127.0.0.5:3306");
     exits(&node, 0, "service delete db");
 
@@ -98,7 +98,7 @@ fn services_and_instances_are_managed_and_watched() {
     exits(&node, 0, "service update web --single-primary");
     prints(&node, 0, "service show web", "DEFAULT HTTP 9000 role,status");
     exits(&node, 0, "service update web --single-primary=false");
-    assert_eq!(json(&node, "service show web")["metadata"], shown["metadata"]);
+    assert_eq!(json(&node, "service show web")["metadata"]["muster.single-primary"], "false");
 
     exits(&node, 0, "service update web -m muster.keep=false");
     exits(&node, 0, "service check web HTTP path=/up --port 9000");

@@ -10,7 +10,7 @@ use muster_tests::{Config, Node, eventually};
 const CONFLICT: &str = r#"muster_service_primary_problem{namespace="public",group="DEFAULT_GROUP",service="db",problem="conflict"} 1"#;
 
 /// Runs a command, and checks its exit code and its output.
-fn prints(node: &Node, line: &str, code: i32, texts: &[&str]) -> Result<(), String> {
+pub(crate) fn prints(node: &Node, line: &str, code: i32, texts: &[&str]) -> Result<(), String> {
     let (status, output) = muster(node, line);
     ensure(status == Some(code) && texts.iter().all(|text| output.contains(text)), || {
         format!("{line}: expected {code} and {texts:?}, got {status:?} and\n{output}")
@@ -38,17 +38,12 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
     prints(&node, "service create web", 0, &[])?;
     prints(&node, "service primary web", 1, &["muster service update -n public web --single-primary"])?;
 
-    create_service(&node, [&first, &second]);
+    create_service(&node, ("db", "--single-primary"), Redis::CHECK, [&first, &second]);
     wait_for_health(&node, second.port, "standby");
     eventually(DEADLINE, || prints(&node, show, 0, &[&format!("is {old}, since")]));
     prints(&node, &choose, 1, &["its check has not seen it accept writes"])?;
     prints(&node, &format!("{show} 127.0.0.1:1"), 1, &["127.0.0.1:1"])?;
     wait_for_gauge(&node, false);
-    for command in ["drain --force", "disable db"] {
-        let warning = "Keep your failover tool from promoting it";
-        prints(&node, &format!("instance {command} {new}"), 0, &[warning])?;
-        prints(&node, &format!("instance enable db {new}"), 0, &[])?;
-    }
 
     second.promote();
     eventually(DEADLINE, || prints(&node, show, 1, &[&format!("is {old}, since"), "Conflict", &new]));
@@ -73,15 +68,6 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
     eventually(DEADLINE, || prints(&node, show, 0, &[&format!("is {new}, since")]));
     wait_for_gauge(&node, false);
 
-    let [backup, data] = ["backup", "restored"].map(|name| node.directory().join(name).display().to_string());
-    prints(&node, &format!("backup --out {backup}"), 0, &[])?;
-    let warning = format!("the backup records {new} as a primary");
-    prints(
-        &node,
-        &format!("restore {backup} --data-dir {data}"),
-        0,
-        &[&warning, "muster service primary -n public db"],
-    )?;
     let file = node.directory().join("services.toml");
     std::fs::write(&file, "[[service]]\nname = 'db'\n").expect("written");
     let warning = "Without a check that reports roles";

@@ -17,6 +17,8 @@ pub(crate) trait Database: Sized {
     const PROTOCOL: Protocol;
     /// The manual's check for writers. Its first word is the plugin.
     const CHECK: &str;
+    /// The manual's check for readers.
+    const READERS_CHECK: &str;
     /// The value of the check's secret `db`.
     const PASSWORD: &str;
 
@@ -33,7 +35,8 @@ pub(crate) trait Database: Sized {
 
 impl Database for MariaDb {
     const PROTOCOL: Protocol = Protocol::Mysql;
-    const CHECK: &str = "MYSQL user=probe pwd=secret:db writable-replica=replica";
+    const CHECK: &str = "MYSQL user=probe pwd=secret:db";
+    const READERS_CHECK: &str = "MYSQL user=probe pwd=secret:db mode=any";
     const PASSWORD: &str = "Marked-Secret-mariadb";
 
     fn pair() -> (Self, Self) {
@@ -66,10 +69,17 @@ impl Database for MariaDb {
 
     fn fail_over(&mut self, fault: Fault, replica: &Self) {
         match fault {
-            Fault::Demotion => drop(self.query("set global read_only=1")),
+            Fault::Demotion => {
+                let position = self.value("set global read_only=1; select @@gtid_binlog_pos");
+                self.query(&format!("set global gtid_slave_pos='{position}'"));
+                assert_eq!(replica.value(&format!("select master_gtid_wait('{position}', 60)")), "0");
+            }
             Fault::Crash => self.kill(),
         }
         replica.query("stop slave; reset slave all; set global read_only=0");
+        if matches!(fault, Fault::Demotion) {
+            self.replicate_from(replica);
+        }
     }
 
     fn count_rows(&self) -> usize {
@@ -80,6 +90,7 @@ impl Database for MariaDb {
 impl Database for Postgres {
     const PROTOCOL: Protocol = Protocol::Postgres;
     const CHECK: &str = "POSTGRES user=probe password=secret:db role=primary";
+    const READERS_CHECK: &str = "POSTGRES user=probe password=secret:db";
     const PASSWORD: &str = postgres::PASSWORD;
 
     fn pair() -> (Self, Self) {
@@ -120,6 +131,7 @@ impl Database for Postgres {
 impl Database for Redis {
     const PROTOCOL: Protocol = Protocol::Redis;
     const CHECK: &str = "REDIS password=secret:db role=primary";
+    const READERS_CHECK: &str = "REDIS password=secret:db";
     const PASSWORD: &str = redis::PASSWORD;
 
     fn pair() -> (Self, Self) {
@@ -163,6 +175,7 @@ pub(crate) struct SentinelRedis(Redis);
 impl Database for SentinelRedis {
     const PROTOCOL: Protocol = Redis::PROTOCOL;
     const CHECK: &str = Redis::CHECK;
+    const READERS_CHECK: &str = Redis::READERS_CHECK;
     const PASSWORD: &str = Redis::PASSWORD;
 
     fn pair() -> (Self, Self) {

@@ -1,7 +1,7 @@
 //! Three members, a pair of database servers and their writers.
 
 use crate::databases::{Database, Fault};
-use crate::writers::{Attempt, DEADLINE, Writer, list_over_http};
+use crate::writers::{Attempt, DEADLINE, Writer, list_over_http, list_service};
 use muster_tests::cli::muster_at;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::ports::free_port;
@@ -11,21 +11,29 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The service for readers. That for writers is `db`.
+const READERS: &str = "db-read";
+
 /// Returns the settings of a member that may log in to the servers of `D`.
 pub(crate) fn with_secret<D: Database>(config: Config) -> Config {
     let plugin = D::CHECK.split(' ').next().expect("a plugin");
     config.text("secrets", "db", D::PASSWORD).set(&format!("plugins.grants.{plugin}"), "secrets", r#"["db"]"#)
 }
 
-/// Follows the manual's recipe for the service `db`, with a timeout that a busy machine meets.
+/// Follows the manual's recipe, with a timeout that a busy machine meets. `flags` belong to `service create`.
 #[track_caller]
-pub(crate) fn create_service<D: Database>(node: &Node, servers: [&D; 2]) {
+pub(crate) fn create_service<D: Database>(
+    node: &Node,
+    (name, flags): (&str, &str),
+    check: &str,
+    servers: [&D; 2],
+) {
     let [primary, replica] = servers.map(D::port);
     for line in [
-        "service create db -m muster.keep=true --single-primary".to_owned(),
-        format!("service check db {} --hide-failing --interval 1s --timeout 10s", D::CHECK),
-        format!("instance register db 127.0.0.1:{primary}"),
-        format!("instance register db 127.0.0.1:{replica}"),
+        format!("service create {name} {flags}"),
+        format!("service check {name} {check} --interval 1s --timeout 10s"),
+        format!("instance register {name} 127.0.0.1:{primary}"),
+        format!("instance register {name} 127.0.0.1:{replica}"),
     ] {
         // An election may interrupt a command, which an operator then repeats.
         eventually(DEADLINE, || {
@@ -37,7 +45,7 @@ pub(crate) fn create_service<D: Database>(node: &Node, servers: [&D; 2]) {
 
 #[track_caller]
 pub(crate) fn muster(node: &Node, line: &str) -> (Option<i32>, String) {
-    muster_at(node, &line.split(' ').collect::<Vec<_>>())
+    muster_at(node, &line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// Waits until `muster instance list` shows this health for a server.
@@ -63,6 +71,8 @@ pub(crate) struct Drill<D> {
     last_failover: Duration,
     /// The rows of the former primary when it returned.
     former_rows: Option<usize>,
+    /// Whether the checks were set by this release, and so know whom each server replicates from.
+    follows_replication: bool,
 }
 
 impl<D: Database> Drill<D> {
@@ -74,12 +84,29 @@ impl<D: Database> Drill<D> {
             with_secret::<D>(config).text("dns", "bind", &name_server).with_program(program.clone())
         });
         wait_all_up(&cluster);
-        create_service(cluster.node(wait_for_leader(&cluster, 3)), [&primary, &other]);
+        let leader = cluster.node(wait_for_leader(&cluster, 3));
+        let follows_replication = program.is_none();
+        if follows_replication {
+            create_service(leader, ("db", ""), D::CHECK, [&primary, &other]);
+            create_service(leader, (READERS, ""), D::READERS_CHECK, [&primary, &other]);
+        } else {
+            let check = format!("{} --hide-failing", D::CHECK);
+            create_service(leader, ("db", "--single-primary"), &check, [&primary, &other]);
+        }
         let clock = Stopwatch::start();
         let writers = Writer::start_all(&cluster, D::PROTOCOL, clock);
         let start = Duration::ZERO;
-        let mut drill =
-            Self { writers, cluster, primary, other, clock, start, last_failover: start, former_rows: None };
+        let mut drill = Self {
+            writers,
+            cluster,
+            primary,
+            other,
+            clock,
+            start,
+            last_failover: start,
+            former_rows: None,
+            follows_replication,
+        };
         drill.wait_for_standby();
         drill.wait_for_writers();
         drill.start = clock.elapsed();
@@ -90,10 +117,32 @@ impl<D: Database> Drill<D> {
         self.cluster.all().next().expect("a member runs")
     }
 
-    /// Only a server that was seen as a replica can be promoted.
+    /// Only a server that was seen as the primary's replica can be promoted.
     #[track_caller]
     pub(crate) fn wait_for_standby(&self) {
         wait_for_health(self.any_member(), self.other.port(), "standby");
+        if self.follows_replication {
+            let address = format!("127.0.0.1:{}", self.other.port());
+            let follows = |server: &Value| server["address"] == *address && server["standing"] == "follower";
+            for service in ["db", READERS] {
+                self.wait_for_record(service, |status| {
+                    status["servers"].as_array().is_some_and(|servers| servers.iter().any(follows))
+                });
+            }
+            self.wait_for_readers(vec![self.primary.port(), self.other.port()]);
+        }
+    }
+
+    /// Waits until every running member gives readers exactly these servers.
+    #[track_caller]
+    fn wait_for_readers(&self, mut ports: Vec<u16>) {
+        ports.sort_unstable();
+        eventually(DEADLINE, || {
+            let lists: Vec<_> = self.cluster.all().map(|member| list_service(member, READERS)).collect();
+            ensure(lists.iter().all(|list| list.as_ref() == Some(&ports)), || {
+                format!("{lists:?}, not {ports:?}")
+            })
+        });
     }
 
     /// Waits until every running member lists the primary alone, and every writer inserts its rows there.
@@ -161,6 +210,9 @@ impl<D: Database> Drill<D> {
             let reply = self.any_member().get(&explain);
             ensure(reply.value()["data"]["probe"]["last"]["code"] == "host.second-primary", || reply.body)
         });
+        if self.follows_replication {
+            self.wait_for_readers(vec![self.primary.port()]);
+        }
     }
 
     /// Keeps the primary down until it has failed, and until the other server has had several probes since.
@@ -181,7 +233,7 @@ impl<D: Database> Drill<D> {
             self.cluster.upgrade(member);
             self.wait_for_members();
         }
-        self.wait_for_record(|_| true);
+        self.wait_for_record("db", |_| true);
         self.wait_for_writers();
         for writer in &self.writers {
             let mut others = writer.attempts_since(start);
@@ -195,14 +247,17 @@ impl<D: Database> Drill<D> {
     #[track_caller]
     pub(crate) fn wait_for_conflict(&self) {
         let rival = format!("127.0.0.1:{}", self.other.port());
-        self.wait_for_record(|status| status["rivals"][0]["address"] == *rival);
+        self.wait_for_record("db", |status| status["rivals"][0]["address"] == *rival);
+        if self.follows_replication {
+            self.wait_for_readers(vec![self.primary.port()]);
+        }
     }
 
     #[track_caller]
-    fn wait_for_record(&self, holds: impl Fn(&Value) -> bool) {
+    fn wait_for_record(&self, service: &str, holds: impl Fn(&Value) -> bool) {
         let primary = format!("127.0.0.1:{}", self.primary.port());
         eventually(DEADLINE, || {
-            let (_, output) = muster(self.any_member(), "service primary db -o json");
+            let (_, output) = muster(self.any_member(), &format!("service primary {service} -o json"));
             let status: Value = serde_json::from_str(&output).unwrap_or_default();
             ensure(status["recorded"]["address"] == *primary && holds(&status), || output)
         });

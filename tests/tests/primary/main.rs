@@ -3,6 +3,7 @@
 mod command;
 mod databases;
 mod drill;
+mod grants;
 mod sessions;
 mod writers;
 

@@ -126,7 +126,12 @@ fn list_of_sdk(client: &Client) -> Option<Vec<u16>> {
 }
 
 pub(crate) fn list_over_http(member: &Http) -> Option<Vec<u16>> {
-    let request = Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=db&healthyOnly=true");
+    list_service(member, "db")
+}
+
+pub(crate) fn list_service(member: &Http, service: &str) -> Option<Vec<u16>> {
+    let path = format!("/nacos/v1/ns/instance/list?serviceName={service}&healthyOnly=true");
+    let request = Request::new("GET", &path);
     let reply = member.try_send(&request.timeout(LOOKUP_TIMEOUT)).ok().filter(|reply| reply.status == 200)?;
     let list = reply.json();
     let hosts = list["hosts"].as_array().expect("a list");
