@@ -149,7 +149,7 @@ impl Status {
             (None, _) if needs_primary && options.writable_replica == WritableReplica::Replica => {
                 Verdict::failed("mysql.read-only", "the server is a replica, although it accepts writes")
             }
-            _ if is_stuck && options.follows_replication => Verdict::failed("mysql.lag", STUCK),
+            _ if is_stuck && options.follows_replication => Verdict::failed_now("mysql.lag", STUCK),
             (_, Some(max)) if lag.is_some_and(|lag| lag > max) => Verdict::failed("mysql.lag", LAGS),
             (_, Some(_)) if is_link_down => Verdict::failed("mysql.lag", MAY_LAG),
             _ if is_link_down => Verdict::warning("mysql.link-down", "the replica does not replicate"),
@@ -183,7 +183,7 @@ fn writable_verdict(channels: &Replication, options: &CheckOptions<'_>) -> Verdi
             "mysql.replication-stopped",
             "the server accepts writes and has a stopped channel; if it is the primary, reset that",
         ),
-        _ if serves_readers && channels.is_stuck => Verdict::failed("mysql.lag", STUCK),
+        _ if serves_readers && channels.is_stuck => Verdict::failed_now("mysql.lag", STUCK),
         (Some(max), Some(lag)) if lag > max => Verdict::failed("mysql.lag", LAGS),
         (Some(_), _) if !channels.is_linked => Verdict::failed("mysql.lag", MAY_LAG),
         _ => Verdict::warning(

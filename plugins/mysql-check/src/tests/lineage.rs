@@ -61,7 +61,9 @@ fn mariadb_without_a_binary_log_is_not_taken_for_a_source() {
 #[test]
 fn stopped_applier_fails_a_replica() {
     for channel in [["Yes", "No", "0", "1"], ["No", "No", "1062", "1"]] {
-        assert!(of_channels(&[FOLLOW, ANY], "ON", &[channel]).starts_with("Failed mysql.lag role=replica"));
+        assert!(
+            of_channels(&[FOLLOW, ANY], "ON", &[channel]).starts_with("FailedNow mysql.lag role=replica")
+        );
         assert_eq!(of_channels(&[ANY], "ON", &[channel]), "Warning mysql.link-down role=replica");
     }
 }
@@ -71,7 +73,11 @@ fn writable_server_with_a_channel_leaves_its_role_to_the_node() {
     for (settings, channel, expected) in [
         (&[FOLLOW][..], STREAMING, "Warning mysql.writable-replica role=primary channel=true id=2 source=1"),
         (&[FOLLOW], STOPPED, "Warning mysql.replication-stopped role=primary channel=true id=2"),
-        (&[FOLLOW, ANY], ["Yes", "No", "0", "1"], "Failed mysql.lag role=primary channel=true id=2 source=1"),
+        (
+            &[FOLLOW, ANY],
+            ["Yes", "No", "0", "1"],
+            "FailedNow mysql.lag role=primary channel=true id=2 source=1",
+        ),
         (&[FOLLOW, ("writable-replica", "primary")], STREAMING, "Passed role=primary id=2 source=1"),
         (&[FOLLOW, ("writable-replica", "replica")], STOPPED, "Failed mysql.read-only role=replica id=2"),
     ] {
