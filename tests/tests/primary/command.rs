@@ -69,13 +69,11 @@ fn operator_sees_and_resolves_a_conflict() -> Result<(), String> {
     wait_for_gauge(&node, false);
 
     let file = node.directory().join("services.toml");
-    std::fs::write(&file, "[[service]]\nname = 'db'\n").expect("written");
+    let apply = format!("apply {} --prune --dry-run", file.display());
     let warning = "Without a check that reports roles";
-    prints(
-        &node,
-        &format!("apply {} --prune --dry-run", file.display()),
-        0,
-        &[warning, "loses its single primary"],
-    )?;
+    for (setting, expected) in [("", warning), ("single-primary = false", "loses its single primary")] {
+        std::fs::write(&file, format!("[[service]]\nname = 'db'\n{setting}")).expect("written");
+        prints(&node, &apply, 0, &[expected])?;
+    }
     prints(&node, "service check db --reset", 0, &[warning, "-n public db --undo"])
 }
