@@ -8,7 +8,8 @@ use muster_sdk::health_check::*;
 /// Returns a primary's history, whether the account would see the source of a replica, and whether there is a
 /// replica. The timeline in the control file changes only at the checkpoint after a promotion.
 const PRIMARY_QUERY: &str = "\
-    SELECT system_identifier || '/' || ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint, \
+    SELECT system_identifier || '/' \
+        || ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint, \
       EXISTS (SELECT FROM pg_roles WHERE rolname = 'pg_read_all_stats' AND pg_has_role(oid, 'USAGE')), \
       EXISTS (SELECT FROM pg_stat_replication) \
     FROM pg_control_system()";
