@@ -172,7 +172,8 @@ types! {
         /// batch. `service-unverified`: newcomers are listed because their check gives no verdicts.
         /// `service-unchecked`, `service-flapping` and `service-warning`: see its `concerns`.
         /// `service-writable-replicas`: see `passesWritableReplicas`.
-        /// The other codes are for a service that declares a single primary.
+        /// `service-unrecorded-primary`: see `lacksPrimaryRecord`.
+        /// The other codes are for a service that has a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
             code: ProblemCode,
@@ -295,6 +296,7 @@ problem_codes! {
     ServiceEmpty: Service,
     ServiceUnverified: Service,
     ServiceWritableReplicas: Service,
+    ServiceUnrecordedPrimary: Service,
     MemberNotReady: Member,
     VerdictBacklog: Member,
     CommandsQuarantined: Member,

@@ -73,13 +73,16 @@ types! {
         pub subscribers: usize,
         /// The checker types that probe its instances.
         pub checkers: BTreeSet<String>,
-        /// Present if the service declares a single primary.
+        /// Present if the service has a single primary.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub primary: Option<PrimaryStatus>,
         /// Whether it does so, and has a `MYSQL` check for writers that passes a replica which accepts
         /// writes.
         #[serde(default, skip_serializing_if = "is_default")]
         pub passes_writable_replicas: bool,
+        /// Whether its database check sees a replica, but implies no record of the primary.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub lacks_primary_record: bool,
         /// The instances that were lost in the last hour, and not replaced. They are not in `total`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub lost: usize,

@@ -73,7 +73,6 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     drop(lock);
     print_line(&as_text(&data_dir, &restored, &progress));
     warn_of_disabled(&restored.disabled);
-    warn_of_primaries(&restored.primaries);
     Ok(exit::OK)
 }
 
@@ -89,19 +88,6 @@ fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
         let [cluster, address] = [&cluster_name, &address].map(|text| shell::quote(text));
         warn(format!(
             "to undo, once the node runs: muster instance enable --cluster {cluster} {service} {address}"
-        ));
-    }
-}
-
-/// Names the primaries that the backup records. After a later failover, writers would get the former one.
-fn warn_of_primaries(primaries: &[(ServiceKey, String)]) {
-    for (service, id) in primaries {
-        let service = shell::select(service.namespace(), service.group(), service.name());
-        let address = ServerAddress::from_id(id).address;
-        warn(format!(
-            "the backup records {address} as a primary. Before you start the node, demote every server \
-             but the present primary, or keep it stopped until you have rebuilt it. Then check \
-             `muster service primary {service}`"
         ));
     }
 }

@@ -15,7 +15,9 @@ use muster_api::views::{CheckTest, TestCheck};
 use muster_base::shell;
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::service::{
+    CheckerSettings, ClusterSettings, DATABASE_CHECKERS, FOLLOW_REPLICATION, SETTING_REPLICATION,
+};
 use serde_json::json;
 
 /// A change to a service, which can be planned before it is sent.
@@ -88,6 +90,29 @@ pub fn with_stored_metadata(
     let kept = stored.into_iter().flat_map(|stored| &stored.metadata).map(|(key, value)| (&**key, &**value));
     let check = ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() };
     if supports_readiness && lacks_own_check(state, cluster) { check.with_default_options() } else { check }
+}
+
+/// Returns a database check with the setting `replication`, unless it names one or needs none.
+///
+/// The first such check of a service follows the replication, once all members can. Any other keeps the
+/// setting of the check that it replaces, or takes that of another service cluster.
+pub fn with_replication(
+    state: &ServiceContents,
+    cluster: &str,
+    check: &ClusterSettings,
+    is_upgraded: bool,
+) -> Option<ClusterSettings> {
+    if !check.checker.can_follow_replication() || check.checker.settings.contains_key(SETTING_REPLICATION) {
+        return None;
+    }
+    let stored = state.checks.iter().filter(|one| one.is_stored() && DATABASE_CHECKERS.contains(&one.kind()));
+    let value = match stored.min_by_key(|one| one.cluster_name != cluster) {
+        Some(stored) => stored.health_checker.settings.get(SETTING_REPLICATION)?.as_str()?,
+        None => is_upgraded.then_some(FOLLOW_REPLICATION)?,
+    };
+    let mut check = check.clone();
+    check.checker.settings.insert(SETTING_REPLICATION.into(), value.into());
+    Some(check)
 }
 
 /// Returns whether a service cluster has no stored check, or `NONE`.

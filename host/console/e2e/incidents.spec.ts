@@ -181,6 +181,9 @@ test('a conflict of primaries names the recorded server, the other one and the c
   await post('ns/instance', second);
   await expect(notice).toContainText(rival(second.port));
   await expect(notice).toContainText(command);
+  const servers = page.getByRole('table', { name: 'Replication' }).getByRole('row');
+  await expect(servers.filter({ hasText: `127.0.0.1:${first.port}` })).toContainText('Recorded');
+  await expect(servers.filter({ hasText: `127.0.0.1:${second.port}` })).toContainText('Outsider');
   await expectAccessible(page);
   await saveBothSizes(page, 'primary-conflict');
 

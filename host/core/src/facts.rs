@@ -13,6 +13,7 @@ pub const FACT_PREFIX: &str = "muster.fact.";
 /// Instance metadata key that is `true` while the published facts cannot be confirmed or updated.
 pub const KEY_STALE: &str = "muster.facts.stale";
 /// Service metadata key. If `true`, the service must have exactly one primary, and publishes the roles.
+/// If `false`, its checks imply no record of a primary.
 pub const KEY_SINGLE_PRIMARY: &str = "muster.single-primary";
 /// Instance metadata key that exempts an unhealthy instance from the protection threshold. Its value is the
 /// role in which the instance failed, or [`UNKNOWN_ROLE`]. It is stored with the published facts.
@@ -115,7 +116,6 @@ impl FactSelection {
     pub fn add_from(&mut self, service: &Metadata) {
         let listed = |key| split(service.get(key).unwrap_or_default()).filter(|name| is_name(name));
         self.metadata.extend(listed(KEY_FACTS).take(MAX_SELECTED).map(str::to_owned));
-        self.metadata.extend(declares_single_primary(service).then(|| ROLE.to_owned()));
         self.metrics.extend(listed(KEY_METRICS).take(MAX_SELECTED).map(str::to_owned));
     }
 

@@ -247,6 +247,7 @@ impl CheckRules {
         bound.chain(last).map(move |mut check| {
             if let Some(stored) = stored {
                 check.facts.add_from(&stored.metadata);
+                check.facts.metadata.extend(stored.records_primary().then(|| crate::facts::ROLE.to_owned()));
             }
             check
         })

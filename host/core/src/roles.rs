@@ -12,8 +12,9 @@ const REPLICATION_SUFFIXES: [&str; 2] = [".lag", ".link-down"];
 pub const SECOND_PRIMARY: &str = "host.second-primary";
 
 /// Whether a server accepts writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "ServerRole")]
 pub enum Role {
     /// It accepts writes.
     Primary,
@@ -47,6 +48,10 @@ pub fn reported(verdict: &Verdict) -> Option<&str> {
 /// Returns the role in which a verdict fails the instance. Lag does not count, because lagging replicas are
 /// better than none.
 pub fn rejected(verdict: &Verdict) -> Option<&str> {
-    let is_lagging = || REPLICATION_SUFFIXES.iter().any(|suffix| verdict.code.ends_with(suffix));
-    reported(verdict).filter(|_| verdict.outcome.is_failure() && !is_lagging())
+    reported(verdict).filter(|_| verdict.outcome.is_failure() && !is_lagging(verdict))
+}
+
+/// Returns whether a verdict fails a replica for its lag or its link.
+pub(crate) fn is_lagging(verdict: &Verdict) -> bool {
+    verdict.outcome.is_failure() && REPLICATION_SUFFIXES.iter().any(|suffix| verdict.code.ends_with(suffix))
 }

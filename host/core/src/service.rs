@@ -1,5 +1,6 @@
 //! Stored service metadata: protection threshold, selector, metadata and service cluster settings.
 
+use crate::facts::KEY_SINGLE_PRIMARY;
 use crate::instance::Metadata;
 use crate::readiness::{HOLD_BACK, KEY_READINESS, Readiness};
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,15 @@ impl ServiceMetadata {
     /// Returns whether the service stays when it has no instances.
     pub fn is_kept(&self) -> bool {
         self.metadata.get(KEY_KEEP) == Some("true")
+    }
+
+    /// Returns whether the cluster keeps a record of its primary: it declares a single one, or one of its own
+    /// checks follows the replication.
+    pub fn records_primary(&self) -> bool {
+        match self.metadata.get(KEY_SINGLE_PRIMARY) {
+            Some(declared) => declared == "true",
+            None => self.clusters.values().any(|own| own.checker.follows_replication()),
+        }
     }
 }
 
@@ -201,6 +211,30 @@ pub struct CheckerSettings {
     /// The other fields of the object.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
+}
+
+/// The setting of a database check that selects its rules for replication.
+pub const SETTING_REPLICATION: &str = "replication";
+/// Its value in a new check, which implies a record of the primary.
+pub const FOLLOW_REPLICATION: &str = "follow";
+/// The checker types that have [`SETTING_REPLICATION`].
+pub const DATABASE_CHECKERS: [&str; 3] = ["MYSQL", "POSTGRES", "REDIS"];
+
+impl CheckerSettings {
+    /// Returns whether it is a database check that can tell a primary from its replicas.
+    /// With a `cmd`, `MYSQL` only imitates Nacos unless it has another mode.
+    pub fn can_follow_replication(&self) -> bool {
+        let setting =
+            |name: &str| self.settings.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());
+        let imitates_nacos = setting("mode").map_or(setting("cmd").is_some(), |mode| mode == "nacos");
+        DATABASE_CHECKERS.contains(&self.kind.as_str()) && !imitates_nacos
+    }
+
+    /// Returns whether it is a database check that does.
+    pub fn follows_replication(&self) -> bool {
+        self.settings.get(SETTING_REPLICATION).is_some_and(|value| value == FOLLOW_REPLICATION)
+            && self.can_follow_replication()
+    }
 }
 
 /// The checker type that never checks. Source: Nacos `HealthCheckType.NONE`.

@@ -140,7 +140,7 @@ impl DnsResponder {
         };
         let mut exists = role.is_none_or(roles::is_standard);
         let absent = match name {
-            NameMatch::Service(key) if self.lists.ensure_current(&key).is_err() => return Lookup::NotKnown,
+            NameMatch::Service(key) if self.lists.ensure_callable(&key).is_err() => return Lookup::NotKnown,
             NameMatch::Service(key) => match self.published.get(&key) {
                 Some(service) => {
                     let mut instances = self.select(&service.snapshot);

@@ -120,7 +120,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "GuardedPlugin", "ReplaceUnchanged"];
+const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "FollowPrimary", "GuardedPlugin", "ReplaceUnchanged"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -220,7 +220,7 @@ mod tests {
     fn commands_of_the_previous_release_need_no_upgraded_cluster() {
         let delete_user = Box::new(AccessCommand::DeleteUser { name: "amy".into() });
         let service = ServiceKey::new("", "", "orders-db");
-        let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
+        let op = muster_core::primary::v1::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
         let choose_primary = Command::Primary { service, op, at: Millis(1) };
         for command in [register(1.0), Command::AccessKeepingRoles(delete_user), choose_primary] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
@@ -236,7 +236,9 @@ mod tests {
         let drain = Command::Drain { service: service(), metadata_id: "a".into(), at: Millis(1) };
         let end = Command::EndDrain { service: service(), metadata_id: "a".into(), at: Millis(1) };
         let audited = AuditedCommand { entry: entry(), command: Some(drain.clone()) };
-        for command in [drain, end, Command::Audited(Box::new(audited))] {
+        let op = muster_core::primary::PrimaryOp::Choose("a".into());
+        let choose = Command::for_primary(service(), op, Millis(1), true);
+        for command in [drain, end, choose, Command::Audited(Box::new(audited))] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }

@@ -62,6 +62,22 @@ impl ListBuilder {
         if self.status.fitness().serves_list(is_live) { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 
+    /// Like [`ListBuilder::ensure_current`], for a list from which a client picks a server.
+    ///
+    /// # Errors
+    /// Also fails while the list [is withheld](ServiceSnapshot::is_withheld).
+    pub fn ensure_callable(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
+        self.ensure_current(key)?;
+        self.ensure_verified(key)
+    }
+
+    pub(crate) fn ensure_verified(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
+        if self.published.get(key).is_some_and(|found| found.snapshot.is_withheld()) {
+            return Err(NotCurrent(Arc::new("it has yet to probe the servers of this service".into())));
+        }
+        Ok(())
+    }
+
     /// Like [`ListBuilder::ensure_current`], for all services.
     pub(crate) fn ensure_all_current(&self) -> Result<(), NotCurrent> {
         self.status.data_current.failure().map_or(Ok(()), |reason| Err(NotCurrent(reason)))

@@ -43,7 +43,7 @@ types! {
         /// A name that is valid in URLs, if this node serves the service over DNS.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub dns_name: Option<String>,
-        /// Present if the service declares a single primary.
+        /// Present if the service has a single primary.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub primary: Option<PrimaryStatus>,
         /// One for each service cluster that has instances or stored settings.

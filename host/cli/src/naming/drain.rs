@@ -1,7 +1,6 @@
 //! `muster instance drain`: disables all instances of a host, or ends that drain.
 
 use super::check_text::cluster_argument;
-use super::primary_warnings::warn_of_disabled_standby;
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line};
@@ -132,7 +131,6 @@ impl DrainArgs {
             let label = self.label(found);
             if found.is_disabled_by_operator() && wanted.contains(&label) {
                 print_line(&format!("Disabled {label}."));
-                warn_of_disabled_standby(&found.instance);
             } else if found.needs_drain() && !found.writable {
                 eprint_line(&format!("muster: {label}: you may not change that service"));
             }

@@ -2,7 +2,6 @@
 
 use super::drain::{self, DrainArgs};
 use super::instance_args::InstanceArgs;
-use super::primary_warnings::warn_of_disabled_standby;
 use super::site_copies;
 use super::wait::{self, WaitArgs};
 use crate::arguments::pair;
@@ -359,7 +358,6 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     client.send(&Request::patch(instance, Some(false), None, None)).await?;
     ensure_all_see(arguments, &client, instance, false).await?;
     print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
-    warn_of_disabled_standby(instance);
     Ok(())
 }
 

@@ -7,7 +7,9 @@ use crate::{Failure, exit, print_line, warn};
 use muster_api::naming::{ChoosePrimary, ServiceContents, format_address};
 use muster_base::escape;
 use muster_command::service_client::ServiceClient;
-use muster_core::naming::{PrimaryStatus, RivalServer, ServerAddress};
+use muster_core::naming::{PrimaryStatus, RivalServer, ServerAddress, ServerStatus};
+use muster_core::primary::Standing;
+use muster_core::roles::Role;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -41,7 +43,8 @@ pub(super) async fn run(arguments: &PrimaryArgs) -> Result<u8, Failure> {
 fn status_of(client: &ServiceClient<'_>, state: &ServiceContents) -> Result<PrimaryStatus, Failure> {
     state.primary.clone().ok_or_else(|| {
         Failure::failed(format!(
-            "service {} does not declare a single primary; run `muster service update {} --single-primary`",
+            "service {} does not declare a single primary, and no check has found one with a replica; run \
+             `muster service update {} --single-primary`",
             client.label(),
             client.arguments()
         ))
@@ -86,6 +89,10 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
     } else if !status.is_working {
         print_line(&format!("Writers get no primary; see `muster instance list {arguments}`."));
     }
+    if !status.servers.is_empty() {
+        print_line("");
+        rows(&["ADDRESS", "CLUSTER", "ROLE", "STANDING", "SOURCE"], status.servers.iter().map(server_cells));
+    }
     if status.rivals.is_empty() {
         return;
     }
@@ -94,9 +101,6 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
         let writers = match rival {
             RivalServer { is_listed: true, .. } => "yes",
             RivalServer { is_promoted: true, .. } => "once the recorded server fails or is demoted",
-            _ if status.rivals.len() == 1 && status.recorded.is_some() => {
-                "if the recorded server stays read-only for a minute"
-            }
             _ => "no",
         };
         vec![rival.server.address.clone(), rival.server.cluster_name.clone(), writers.to_owned()]
@@ -104,6 +108,29 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
     rows(&["ADDRESS", "CLUSTER", "GETS WRITERS"], status.rivals.iter().map(cells));
     print_line("\nDemote, stop or disable all but the right server.");
     print_line(&format!("If that is one of these, run `muster service primary {arguments} HOST:PORT`."));
+    if status.is_implied {
+        print_line(&format!(
+            "If they are shards, run `muster service update {arguments} --single-primary=false`."
+        ));
+    }
+}
+
+fn server_cells(status: &ServerStatus) -> Vec<String> {
+    let role = match status.role {
+        Some(Role::Primary) => "primary",
+        Some(Role::Replica) => "replica",
+        None => "-",
+    };
+    let standing = match status.standing {
+        Standing::Recorded => "recorded",
+        Standing::Follower => "follower",
+        Standing::Promoted => "promoted",
+        Standing::Inherited => "inherited",
+        Standing::Outsider => "outsider",
+    };
+    let source = status.source.as_deref().unwrap_or(if status.is_streaming { "unknown" } else { "-" });
+    let ServerAddress { address, cluster_name } = &status.server;
+    [address, cluster_name, role, standing, source].map(str::to_owned).into()
 }
 
 /// Returns the status once it `holds`, or after the time for a probe.

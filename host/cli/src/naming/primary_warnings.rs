@@ -1,14 +1,13 @@
 //! Warnings about changes that can send writers to the wrong server.
 
 use crate::warn;
-use muster_api::naming::{EffectiveCheck, InstanceHealth, InstanceState, ServiceContents};
-use muster_base::escape;
+use muster_api::naming::{EffectiveCheck, ServiceContents};
 use muster_command::service_client::ServiceClient;
 use muster_core::facts::KEY_SINGLE_PRIMARY;
-use muster_core::service::NO_CHECKER;
+use muster_core::service::{FOLLOW_REPLICATION, NO_CHECKER, SETTING_REPLICATION};
 
-fn has_single_primary(state: &ServiceContents) -> bool {
-    state.metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| value == "true")
+fn declaration(state: &ServiceContents) -> Option<&str> {
+    state.metadata.get(KEY_SINGLE_PRIMARY).map(String::as_str)
 }
 
 /// Warns if a service stops declaring a single primary.
@@ -17,7 +16,13 @@ pub(super) fn warn_of_lost_primary(
     before: &ServiceContents,
     after: &ServiceContents,
 ) {
-    if has_single_primary(before) && !has_single_primary(after) {
+    let follows = |check: &EffectiveCheck| {
+        let setting = check.health_checker.settings.get(SETTING_REPLICATION);
+        check.is_stored() && setting.is_some_and(|value| value == FOLLOW_REPLICATION)
+    };
+    let keeps_it =
+        declaration(after).map_or_else(|| before.checks.iter().any(follows), |value| value == "true");
+    if before.primary.is_some() && !keeps_it {
         warn(format!(
             "{} loses its single primary, so its writers also get former primaries that accept writes. \
              To keep it, declare `single-primary = true`",
@@ -35,7 +40,7 @@ pub(super) fn warn_of_lost_roles(
     after: Option<&str>,
 ) -> bool {
     let may_report_roles = |kind: Option<&str>| kind.is_some_and(|kind| ![NO_CHECKER, "TCP"].contains(&kind));
-    let is_lost = has_single_primary(before)
+    let is_lost = before.primary.is_some()
         && may_report_roles(before.check(cluster).map(EffectiveCheck::kind))
         && !may_report_roles(after);
     if is_lost {
@@ -46,15 +51,4 @@ pub(super) fn warn_of_lost_roles(
         ));
     }
     is_lost
-}
-
-/// Warns that a failover tool knows nothing of drains.
-pub(super) fn warn_of_disabled_standby(instance: &InstanceState) {
-    if instance.check.health == InstanceHealth::Standby {
-        warn(format!(
-            "{} is a standby. Keep your failover tool from promoting it: while it is disabled, it gets no \
-             writers, and a former primary that returns gets them again",
-            escape::line(&instance.address())
-        ));
-    }
 }

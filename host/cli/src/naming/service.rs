@@ -85,7 +85,7 @@ pub(crate) enum Command {
     /// fails. `muster plugin inspect TYPE` lists the settings of a type. Example: muster service check files
     /// HTTP path=/health --interval 10s
     Check(service_check::CheckArgs),
-    /// Show or set the recorded primary of a service that has --single-primary
+    /// Show who replicates from whom in a service, or set its recorded primary
     ///
     /// Without an address, it exits with 1 if another server accepts writes too. With an address, writers get
     /// that server from then on. Muster neither promotes nor fences a server. Example: muster service primary
@@ -114,7 +114,8 @@ pub(crate) struct ServiceChanges {
     /// Comma-separated facts of the check to export as metrics; "" for none
     #[arg(long, value_name = "NAMES", value_parser = fact_list)]
     metrics: Option<String>,
-    /// Declare that exactly one instance is the primary: the cluster records it, and writers get no other
+    /// Declare that exactly one instance is the primary: the cluster records it, and writers get no other.
+    /// With =false, a database check implies no such record, as shards need
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     single_primary: Option<bool>,
     /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy
@@ -139,7 +140,8 @@ impl ServiceChanges {
     fn apply(&self, state: &mut ServiceContents) {
         state.protect_threshold = self.protect_threshold.unwrap_or(state.protect_threshold);
         state.metadata.extend(self.metadata.iter().cloned());
-        let single_primary = self.single_primary.map(|is_declared| if is_declared { "true" } else { "" });
+        let single_primary =
+            self.single_primary.map(|is_declared| if is_declared { "true" } else { "false" });
         for (key, value) in [
             (KEY_FACTS, self.facts.as_deref()),
             (KEY_METRICS, self.metrics.as_deref()),

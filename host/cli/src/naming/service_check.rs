@@ -11,7 +11,9 @@ use crate::plugin::warn_of_missing_checks;
 use crate::scope::ServiceArgs;
 use crate::{Failure, print_line, warn};
 use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
-use muster_command::service_client::{Request, ServiceClient, lacks_own_check, with_stored_metadata};
+use muster_command::service_client::{
+    Request, ServiceClient, lacks_own_check, with_replication, with_stored_metadata,
+};
 use muster_core::check_timing;
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::readiness::{KEY_READINESS, Readiness};
@@ -186,6 +188,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
         if !validated.supports_readiness {
             check_without_readiness(&client, &state, (cluster, &check))?;
         }
+        let check = with_replication(&state, cluster, &check, validated.supports_readiness).unwrap_or(check);
         let check = arguments.complete(&state, &check, validated.supports_readiness);
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?

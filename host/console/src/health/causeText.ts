@@ -27,6 +27,7 @@ const BUNDLED: Record<string, string> = {
   baseline: '首次检查，尚无可比较的结果',
   delayed: '检查被延迟',
   unrecorded: '实例可写，但主实例记录尚未创建',
+  'missing-grant': '账号无权查看复制状态',
   'second-primary': '实例可写，但不是已记录的主实例',
   connected: '连接成功',
   'certificate-expiring': '证书即将过期',

@@ -27,9 +27,34 @@ export const primaryText = {
   restore: tr('Start the primary, promote a replica, or fix the check.', '请启动主实例、提升一个从实例，或修复检查。'),
   writableReplicas: tr('The check passes writable replicas', '可写的从实例也能通过检查'),
   setWritableReplica: tr(
-    'In the MYSQL check, set writable-replica to replica, or to primary for two masters.',
-    '请将 MYSQL 检查的 writable-replica 设为 replica；双主部署请设为 primary。',
+    'In the MYSQL check, set replication to follow, and for two masters also writable-replica to primary.',
+    '请将 MYSQL 检查的 replication 设为 follow；双主部署还需将 writable-replica 设为 primary。',
   ),
+  unrecorded: tr('The primary is not recorded', '未记录主实例'),
+  followReplication: tr(
+    'In the check, set replication to follow. Otherwise, a former primary that returns gets calls.',
+    '请将检查的 replication 设为 follow，否则恢复运行的原主实例会再次收到调用。',
+  ),
+  shards: tr(
+    'If the servers are shards, set the metadata muster.single-primary=false.',
+    '如果这些实例是分片，请设置元数据 muster.single-primary=false。',
+  ),
+};
+
+export const replicationText = {
+  title: tr('Replication', '复制关系'),
+  server: tr('Server', '服务器'),
+  role: tr('Role', '角色'),
+  standing: tr('Standing', '身份'),
+  source: tr('Replicates from', '复制来源'),
+  unknownSource: tr('Unknown server', '未知服务器'),
+  primary: tr('Primary', '主实例'),
+  replica: tr('Replica', '从实例'),
+  recorded: tr('Recorded', '已记录'),
+  follower: tr('Follower', '跟随者'),
+  promoted: tr('Promoted', '已提升'),
+  inherited: tr('Listed before the record', '记录之前已在列表中'),
+  outsider: tr('Outsider', '复制关系之外'),
 };
 
 /** Says which server is recorded, and since when. */

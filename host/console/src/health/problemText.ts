@@ -62,6 +62,10 @@ export const problems = {
     (name: string) => `The check of ${name} also passes a replica that accepts writes`,
     (name) => `${name} 的检查也会放行可写的从实例`,
   ),
+  unrecordedPrimary: tr(
+    (name: string) => `${name} has replicas, but no recorded primary`,
+    (name) => `${name} 有从实例，但未记录主实例`,
+  ),
   noQuorum: tr(
     (since: Since) => `The cluster ${en(since, 'has no quorum', 'has had no quorum')}`,
     (since) => `集群${zh(since)}失去多数派`,

@@ -21,6 +21,7 @@ function serviceDetail(code: string, service: Schemas['ServiceSummary']): string
   if (primary && ['service-multiple-primaries', 'service-no-primary'].includes(code))
     return dotted(recordText(primary), writersText(primary), serviceCommand('primary', service));
   if (code === 'service-writable-replicas') return primaryText.setWritableReplica;
+  if (code === 'service-unrecorded-primary') return `${primaryText.followReplication} ${primaryText.shards}`;
   if (['service-down', 'service-empty'].includes(code) && lacksInstances(service))
     return dotted(
       cause ? failureText(cause) : health.lack(total),
@@ -44,6 +45,7 @@ export function describeProblem(problem: Schemas['Problem']): Described {
       'service-no-primary': problems.noPrimary(serviceName),
       'service-multiple-primaries': problems.primaryConflict(serviceName),
       'service-writable-replicas': problems.writableReplicas(serviceName),
+      'service-unrecorded-primary': problems.unrecordedPrimary(serviceName),
       'service-protected': problems.protected(serviceName),
       'service-spared': problems.spared(serviceName),
       'service-unverified': problems.unverified(serviceName),

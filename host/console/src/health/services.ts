@@ -42,6 +42,7 @@ function hasWarning(service: Service): boolean {
     concerns?.length ||
     primaryProblem(service) ||
     passesWritableReplicas ||
+    service.lacksPrimaryRecord ||
     unverified ||
     skipsBatches
   );
@@ -132,6 +133,7 @@ export function serviceCause(service: Service): string {
     ...concerns.map((concern) => dotted(concern.kind !== state && health[concern.kind], concernText(concern))),
     ofPrimary && primaryText[ofPrimary],
     service.passesWritableReplicas && primaryText.writableReplicas,
+    service.lacksPrimaryRecord && primaryText.unrecorded,
     !!unverified && health.unverifiedCount(unverified),
     skipsBatches && health.skipsBatches,
   );

@@ -7,7 +7,7 @@
 use super::health::Health;
 use super::inputs::{Committed, FactAge, ListedRole, Ruling, StatusInputs};
 use crate::instance::Instance;
-use crate::primary::{PrimaryRecord, ServerObservation};
+use crate::primary::{PrimaryRecord, ServerRecord};
 use crate::roles::Role;
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ enum Correction {
 
 impl<'a> PrimaryRules<'a> {
     pub(crate) fn new(record: &'a PrimaryRecord, doubts: &'a BTreeSet<String>) -> Self {
-        Self { record, has_roles: record.has_roles(), doubts }
+        Self { record, has_roles: !record.lacks_roles(), doubts }
     }
 
     pub(super) fn correct(&self, inputs: &mut StatusInputs, instance: &Instance, committed: &Committed<'_>) {
@@ -59,35 +59,42 @@ impl<'a> PrimaryRules<'a> {
         let id = instance.metadata_id();
         let is_admitted = self.record.admits(&id);
         let published = inputs.role.and_then(ListedRole::known);
-        let check = &instance.check;
-        let observation = self.record.servers().get(&id).map(|known| known.observation);
-        let expects_role = self.has_roles || (self.record.has_departed() && check.awaits_first_role());
-        match observation {
+        let known = self.record.servers().get(&id);
+        let role = known.and_then(ServerRecord::role);
+        match known {
             _ if is_admitted && self.doubts.contains(&id) => Some(Correction::Reject(ListedRole::Unknown)),
-            Some(observation) if is_admitted && observation.can_take_writes() => {
+            Some(known) if is_admitted && known.can_take_writes() => {
                 // Stale facts may be those of a server that has been demoted since.
                 let lacks_role = published != Some(Role::Primary) && inputs.facts != FactAge::Stale;
-                (lacks_role && inputs.is_healthy && observation.role.is_some()).then_some(Correction::Promote)
+                (lacks_role && inputs.is_healthy && role.is_some()).then_some(Correction::Promote)
             }
-            _ if !expects_role && published != Some(Role::Primary) => None,
+            _ if !self.has_roles && published != Some(Role::Primary) => None,
             // This includes a replica that does not respond, which is no standby.
-            Some(ServerObservation { role: None, is_passing: false, .. }) => {
-                Some(Correction::Reject(ListedRole::Unknown))
-            }
-            Some(ServerObservation { role: Some(Role::Primary), .. }) if is_admitted => {
+            Some(known) if known.observation.is_down() => Some(Correction::Reject(ListedRole::Unknown)),
+            Some(known) if known.is_writable() && is_admitted => {
                 inputs.is_healthy.then_some(Correction::Reject(ListedRole::PRIMARY))
             }
-            Some(ServerObservation { role: Some(Role::Primary), .. }) => {
+            Some(known) if known.is_writable() && !self.record.awaits_probes() => {
                 Some(Correction::Reject(ListedRole::PRIMARY))
             }
-            Some(ServerObservation { role: Some(Role::Replica), is_passing, .. }) => {
-                // A lagging replica has no rejected role, so that the protection threshold can revive it.
-                let has_own_facts = published == Some(Role::Replica) || inputs.has_rejected_role();
-                let is_consistent = if inputs.is_healthy { is_passing } else { has_own_facts };
+            Some(known) if role == Some(Role::Replica) => {
+                let is_replica = published == Some(Role::Replica) && inputs.rejected_role.is_none();
+                let seen = &known.observation;
+                let is_reader = self.record.admits_readers(known);
+                let is_consistent = if inputs.is_healthy {
+                    // One that accepts writes may have passed as a primary.
+                    is_reader && seen.is_passing && (is_replica || !seen.has_channel)
+                } else {
+                    // A lagging replica has no rejected role, so that the protection threshold can revive it.
+                    inputs.has_rejected_role() || (is_reader && is_replica)
+                };
                 Some(if is_consistent { Correction::Demote } else { Correction::Reject(ListedRole::REPLICA) })
             }
             // The check is being removed, and the record has yet to lose its last servers.
-            None if published.is_none() && check.revision().is_none() && self.record.primary().is_none() => {
+            None if published.is_none()
+                && instance.check.revision().is_none()
+                && self.record.recorded().is_none_or(|recorded| recorded.is_deregistered) =>
+            {
                 None
             }
             Some(_) | None if inputs.is_healthy => Some(Correction::HoldBack),

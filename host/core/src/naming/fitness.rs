@@ -28,6 +28,7 @@ impl Naming {
         }
         self.no_quorum_since = (!fitness.has_quorum).then(|| self.no_quorum_since.unwrap_or(now));
         self.checks.set_cut_off(now, !fitness.is_fresh());
+        self.checks.set_starting(now, !fitness.has_caught_up);
         self.adjust_hold(now);
         let was_alone = self.checks.is_alone();
         let is_alone = fitness.is_disconnected || (was_alone && !fitness.is_fresh());
@@ -39,6 +40,15 @@ impl Naming {
         }
         if [true, false].into_iter().any(|kind| fitness.serves_list(kind) && !previous.serves_list(kind)) {
             self.repush(now, |_| true);
+        }
+    }
+
+    /// Withholds the lists of services with a recorded primary until their servers are probed. Call it once
+    /// the stored rows are applied. A member that has yet to catch up does so when it has.
+    pub fn verify_primaries(&mut self, now: Millis) {
+        if self.fitness.has_caught_up {
+            self.checks.set_starting(now, true);
+            self.checks.set_starting(now, false);
         }
     }
 

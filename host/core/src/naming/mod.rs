@@ -59,7 +59,7 @@ pub use reports::causes::{CauseKind, InstanceCause};
 pub use reports::census::{ClientUsage, SubscribedApplications};
 pub use reports::comparison::{BindingCoverage, CoveredInstance};
 pub use reports::drain::UnfitReplacements;
-pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress};
+pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress, ServerStatus};
 pub use reports::registrations::{RegisteredService, Registrations};
 pub use reports::summary::{HealthSummary, ServiceStatus};
 pub use reports::view::{HealthExplanation, PublisherView};
@@ -279,6 +279,10 @@ impl Naming {
         self.follow_checks(now);
         for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
+        }
+        let released = self.checks.take_released();
+        if !released.is_empty() {
+            self.repush(now, |service| released.contains(service));
         }
         self.push_due(now);
         self.suspect_replaced(now);

@@ -77,7 +77,7 @@ impl Naming {
     pub fn take_writes(&mut self, now: Millis, kind: WriteKind, role: GroupRole) -> Vec<BackgroundWrite> {
         let (writes, rows) = match kind {
             _ if !self.fitness.is_fresh() => (Vec::new(), 0),
-            WriteKind::Verdict => self.checks.take_verdicts(&self.registry),
+            WriteKind::Verdict => self.checks.take_verdicts(&self.registry, role.is_upgraded),
             WriteKind::CleanUp => self.take_clean_up(now, role),
         };
         let executor = &mut self.write_executors[kind as usize];

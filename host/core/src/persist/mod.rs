@@ -46,7 +46,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
-use crate::primary::{PrimaryOp, PrimaryRecord};
+use crate::primary::{PrimaryOp, StoredRecord, v1};
 use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
@@ -244,7 +244,7 @@ pub enum Row {
     /// In [`RowKey::CheckBinding`].
     CheckBinding(Box<StoredBinding>),
     /// In [`RowKey::Primary`].
-    Primary(Box<PrimaryRecord>),
+    Primary(Box<StoredRecord>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -528,12 +528,21 @@ pub enum Command {
         /// The operation.
         op: Box<rollout::GuardedOp>,
     },
-    /// Creates or changes the record of a service's primary.
-    Primary {
+    /// Creates, changes or removes the record of a service's primary.
+    FollowPrimary {
         /// The service.
         service: ServiceKey,
         /// The operation.
         op: PrimaryOp,
+        /// Time since the Unix epoch. It is only shown, and decides nothing.
+        at: Millis,
+    },
+    /// Like [`Self::FollowPrimary`], by the rules of [`v1`]. Build either with [`Self::for_primary`].
+    Primary {
+        /// The service.
+        service: ServiceKey,
+        /// The operation.
+        op: v1::PrimaryOp,
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
@@ -687,7 +696,8 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::BindCheck { scope, check, evict } => {
             checks::bind(rows, scope, check.as_deref(), evict.as_deref())?
         }
-        Command::Primary { service, op, at } => return primary::run(rows, service, op, *at),
+        Command::FollowPrimary { service, op, at } => return primary::run(rows, service, op, *at),
+        Command::Primary { service, op, at } => return primary::run_v1(rows, service, op, *at),
         Command::SetFacts { service, facts } => naming::set_facts(rows, service, facts)?,
         Command::SetOverlay { service, metadata_id, overlay } => {
             naming::set_overlay(rows, (service, metadata_id), overlay.as_ref())?

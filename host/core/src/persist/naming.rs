@@ -4,7 +4,6 @@ use super::{
     HealthTransition, Labels, MAX_LABELLED_NETWORKS, MetadataEdit, Reply, Row, RowChange, RowKey, Rows,
     primary, put, remove,
 };
-use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::{Metadata, Overlay};
 use crate::plugin::PluginKind;
@@ -36,11 +35,8 @@ pub(super) fn update_service<R: Rows>(
     row.protect_threshold = protect_threshold;
     row.metadata.clone_from(metadata);
     row.selector.clone_from(selector);
-    let mut changes = vec![put(RowKey::Service(service.clone()), Row::Service(row))];
-    if !facts::declares_single_primary(metadata) {
-        changes.extend(primary::removal(rows, service)?);
-    }
-    Ok(changes)
+    let removal = primary::removal_unless_wanted(rows, service, &row)?;
+    Ok([put(RowKey::Service(service.clone()), Row::Service(row))].into_iter().chain(removal).collect())
 }
 
 pub(super) fn delete_service<R: Rows>(

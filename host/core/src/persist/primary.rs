@@ -1,40 +1,123 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
-use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
+use super::{Command, Reply, Row, RowChange, RowKey, Rows, remove};
 use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
-use crate::primary::{NotWritable, PrimaryOp, PrimaryRecord, ServerObservation, address_of};
+use crate::primary::{PrimaryOp, PrimaryRecord, StoredRecord, address_of, v1};
 use crate::published_facts::PublishedFacts;
+use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::collections::BTreeSet;
+
+type Applied = (Reply, Vec<RowChange>);
+
+impl Command {
+    /// Returns the command for `op`. `is_upgraded` says whether every voter can apply the newest commands.
+    pub fn for_primary(service: ServiceKey, op: PrimaryOp, at: Millis, is_upgraded: bool) -> Self {
+        if is_upgraded {
+            Self::FollowPrimary { service, op, at }
+        } else {
+            Self::Primary { service, op: op.into(), at }
+        }
+    }
+}
+
+fn stored_record<R: Rows>(rows: &R, service: &ServiceKey) -> Result<Option<StoredRecord>, R::Error> {
+    Ok(match rows.get(&RowKey::Primary(service.clone()))? {
+        Some(Row::Primary(record)) => Some(*record),
+        _ => None,
+    })
+}
+
+fn stored_service<R: Rows>(rows: &R, service: &ServiceKey) -> Result<ServiceMetadata, R::Error> {
+    Ok(match rows.get(&RowKey::Service(service.clone()))? {
+        Some(Row::Service(stored)) => stored,
+        _ => ServiceMetadata::default(),
+    })
+}
+
+fn replace(service: &ServiceKey, stored: Option<&StoredRecord>, new: Option<StoredRecord>) -> Applied {
+    let is_changed = stored != new.as_ref();
+    let row = new.map(|new| Row::Primary(Box::new(new)));
+    (
+        Reply::Done,
+        Vec::from_iter(is_changed.then(|| RowChange { key: RowKey::Primary(service.clone()), row })),
+    )
+}
 
 pub(super) fn run<R: Rows>(
     rows: &R,
     service: &ServiceKey,
     op: &PrimaryOp,
     at: Millis,
-) -> Result<(Reply, Vec<RowChange>), R::Error> {
-    let key = RowKey::Primary(service.clone());
-    let stored = match rows.get(&key)? {
-        Some(Row::Primary(record)) => Some(*record),
-        _ => None,
-    };
-    let new = match (op, stored.clone()) {
-        (PrimaryOp::Start { passing }, None) => start(rows, service, passing, at)?,
-        (PrimaryOp::Start { .. }, Some(_)) | (PrimaryOp::Report(_), None) => None,
-        (PrimaryOp::Report(reports), Some(mut record)) => {
-            reports.iter().for_each(|report| record.report(report, at));
-            Some(record)
+) -> Result<Applied, R::Error> {
+    let stored = stored_record(rows, service)?;
+    let mut record = stored.clone().map(PrimaryRecord::from);
+    match (op, &mut record) {
+        (PrimaryOp::Reconcile { passing }, record) => {
+            let settings = stored_service(rows, service)?;
+            if !settings.records_primary() {
+                *record = None;
+            } else if record.is_none() {
+                let listed = listed_servers(rows, service, passing)?.into_iter();
+                let listed = listed.map(|(server, seen, is_listed)| (server, seen.into(), is_listed));
+                let is_implied = !facts::declares_single_primary(&settings.metadata);
+                *record = Some(PrimaryRecord::new(at, is_implied, listed.collect()));
+            }
         }
+        (PrimaryOp::Report(_), None) => {}
+        (PrimaryOp::Report(reports), Some(record)) => reports.iter().for_each(|one| record.report(one, at)),
         (PrimaryOp::Choose(_), None) => return Ok((Reply::Missing, Vec::new())),
-        (PrimaryOp::Choose(server), Some(mut record)) => match record.choose(server, at) {
-            Ok(()) => Some(record),
-            Err(NotWritable) => return Ok((Reply::Conflict, Vec::new())),
+        (PrimaryOp::Choose(server), Some(record)) => {
+            if record.choose(server, at).is_err() {
+                return Ok((Reply::Conflict, Vec::new()));
+            }
+        }
+    }
+    Ok(replace(service, stored.as_ref(), record.map(StoredRecord::V2)))
+}
+
+pub(super) fn run_v1<R: Rows>(
+    rows: &R,
+    service: &ServiceKey,
+    op: &v1::PrimaryOp,
+    at: Millis,
+) -> Result<Applied, R::Error> {
+    use v1::PrimaryOp::{Choose, Report, Start};
+    let stored = stored_record(rows, service)?;
+    let record = match (op, stored.clone()) {
+        (Start { passing }, None)
+            if facts::declares_single_primary(&stored_service(rows, service)?.metadata) =>
+        {
+            v1::PrimaryRecord::new(at, &listed_servers(rows, service, passing)?)
+        }
+        (Report(reports), Some(StoredRecord::V1(mut record))) => {
+            reports.iter().for_each(|report| record.report(report, at));
+            record
+        }
+        (Choose(server), Some(StoredRecord::V1(mut record))) => match record.choose(server, at) {
+            Ok(()) => record,
+            Err(_) => return Ok((Reply::Conflict, Vec::new())),
         },
+        (Choose(server), _) => return run(rows, service, &PrimaryOp::Choose(server.clone()), at),
+        // The next probe repeats a report that has crossed the conversion.
+        (Start { .. } | Report(_), _) => return Ok((Reply::Done, Vec::new())),
     };
-    let changed = new.filter(|new| stored.as_ref() != Some(new));
-    Ok((Reply::Done, changed.map(|new| put(key, Row::Primary(Box::new(new)))).into_iter().collect()))
+    Ok(replace(service, stored.as_ref(), Some(StoredRecord::V1(record))))
+}
+
+/// Returns the removal of a service's record, if it has one that `settings` do not ask for.
+pub(super) fn removal_unless_wanted<R: Rows>(
+    rows: &R,
+    service: &ServiceKey,
+    settings: &ServiceMetadata,
+) -> Result<Option<RowChange>, R::Error> {
+    let unwanted = stored_record(rows, service)?.filter(|record| match record {
+        StoredRecord::V1(_) => !facts::declares_single_primary(&settings.metadata),
+        StoredRecord::V2(_) => !settings.records_primary(),
+    });
+    Ok(unwanted.map(|_| remove(RowKey::Primary(service.clone()))))
 }
 
 /// Returns the removal of a service's record, if it has one.
@@ -43,19 +126,14 @@ pub(super) fn removal<R: Rows>(rows: &R, service: &ServiceKey) -> Result<Option<
     Ok(rows.get(&key)?.map(|_| remove(key)))
 }
 
-/// Returns the first record of a service, if it declares a single primary.
+/// Returns the servers with which a record starts, each with whether it may have got writers.
 ///
 /// The roles come from the rows, because the member that proposes this may have missed a failover.
-fn start<R: Rows>(
+fn listed_servers<R: Rows>(
     rows: &R,
     service: &ServiceKey,
     passing: &[String],
-    at: Millis,
-) -> Result<Option<PrimaryRecord>, R::Error> {
-    let Some(Row::Service(stored)) = rows.get(&RowKey::Service(service.clone()))? else { return Ok(None) };
-    if !facts::declares_single_primary(&stored.metadata) {
-        return Ok(None);
-    }
+) -> Result<Vec<(String, v1::ServerObservation, bool)>, R::Error> {
     let has_persistent_instances = !rows.instances_of(service)?.is_empty();
     let passing: BTreeSet<_> = passing.iter().cloned().collect();
     let with_overlays = rows.overlays_of(service)?.into_iter().filter_map(|key| match key {
@@ -82,7 +160,7 @@ fn start<R: Rows>(
         if role.is_none() && !is_rejected && !passing.contains(&id) {
             continue;
         }
-        let observation = ServerObservation {
+        let observation = v1::ServerObservation {
             role,
             is_passing: is_healthy,
             is_stale: facts.is_stale(),
@@ -91,5 +169,5 @@ fn start<R: Rows>(
         let is_listed = observation.can_take_writes() && observation.is_enabled && !is_rejected;
         servers.push((id, observation, is_listed));
     }
-    Ok(Some(PrimaryRecord::new(at, &servers)))
+    Ok(servers)
 }

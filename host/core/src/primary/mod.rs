@@ -1,19 +1,26 @@
-//! The recorded primary of a service that declares a single one.
+//! The recorded primary of a service.
 //!
-//! 1. The cluster records one server as the primary, and writers get no other.
-//! 2. When it fails or is demoted, the record moves to a replica that has just been promoted.
-//! 3. Any other writable server gets no writers.
+//! 1. The cluster records one server as the primary. Writers get only that server, and readers get it and its
+//!    replicas.
+//! 2. The record moves to a promoted replica when the primary fails, or when the replication has moved to
+//!    that replica.
+//! 3. Any other server gets no calls.
 //!
 //! Members only report what their probes saw. The record makes every decision as a part of the replicated
 //! state machine, so neither an old copy of the list nor two simultaneous probes can change the answer.
 //!
 //! A server is identified by its [`Instance::metadata_id`](crate::Instance::metadata_id).
 
+mod rules;
 mod server;
+mod stored;
 #[cfg(test)]
 mod tests;
+pub mod v1;
 
-pub use server::{PrimaryClaim, ServerObservation, ServerRecord};
+pub(crate) use server::REPLICATION_FACTS;
+pub use server::{ServerObservation, ServerRecord, Standing};
+pub use stored::StoredRecord;
 
 use crate::roles::Role;
 use crate::time::Millis;
@@ -23,21 +30,16 @@ use std::collections::BTreeMap;
 /// The time for which a promotion beside a working primary still counts. Some tools promote before they
 /// demote.
 pub const PROMOTION_WINDOW: Millis = Millis::from_secs(5 * 60);
-/// The time for which the recorded server may be a replica before any writable server replaces it. A MySQL
-/// primary is read-only for a moment after every restart.
-pub const DEMOTION_GRACE: Millis = Millis::from_secs(60);
 /// Maximum number of servers in a record. Further ones get no calls.
 pub const MAX_SERVERS: usize = 1_000;
-/// Number of excluded servers that a record remembers after they have left.
-const MAX_DEPARTED: usize = 32;
 
 /// A change of a [`PrimaryRecord`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PrimaryOp {
-    /// Creates the record from the published roles, unless it exists.
-    Start {
-        /// The healthy servers that have passed with a role. A service publishes none before it declares a
-        /// single primary.
+    /// Creates the record from the published roles, converts one of [`v1`], or removes one that the service
+    /// no longer asks for.
+    Reconcile {
+        /// The healthy servers that have passed with a role, which may not be published.
         passing: Vec<String>,
     },
     /// Applies the results of probes.
@@ -47,7 +49,7 @@ pub enum PrimaryOp {
 }
 
 /// What a member has seen of one server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleReport {
     /// The server.
     pub server: String,
@@ -56,17 +58,19 @@ pub struct RoleReport {
     pub revision: u64,
     /// `None` if the server is no longer registered or checked.
     pub observation: Option<ServerObservation>,
+    /// Whether this probe has established the observation, which is otherwise an earlier one.
+    pub is_confirmed: bool,
     /// Whether its [wait](PrimaryRecord::wait_of) is over.
     pub has_waited: bool,
     /// Whether it is registered, but its check was removed.
     pub is_unchecked: bool,
-}
-
-impl RoleReport {
-    /// Creates a report about a server that has a check, and whose wait is not over.
-    pub const fn new(server: String, revision: u64, observation: Option<ServerObservation>) -> Self {
-        Self { server, revision, observation, has_waited: false, is_unchecked: false }
-    }
+    /// Whether the record lacks another server of the service.
+    pub awaits_others: bool,
+    /// Whether the service declares a single primary, which its check would otherwise only imply.
+    pub is_declared: bool,
+    /// Whether it is disabled. Only the rules of [`v1`] ask.
+    #[serde(skip)]
+    pub is_disabled: bool,
 }
 
 /// Returns a server without its service cluster.
@@ -74,7 +78,7 @@ pub(crate) fn address_of(server: &str) -> &str {
     server.rsplit_once(':').map_or(server, |(address, _)| address)
 }
 
-/// A time after which the claim of a server changes.
+/// A time after which the standing of a server changes.
 ///
 /// The probing member measures it on its monotonic clock, so that no wrong date moves the writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,46 +98,45 @@ pub struct RecordedServer {
     pub since: Millis,
 }
 
-/// The primary of a service, and the claims of its servers.
+/// The primary of a service, and the standings of its servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrimaryRecord {
     primary: Option<RecordedServer>,
-    /// The servers that have reported a role.
+    /// The servers that have been probed.
     servers: BTreeMap<String, ServerRecord>,
-    /// The addresses of the excluded servers that have left, oldest first. Registering a former primary anew
-    /// must not give it the writers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    departed: Vec<String>,
+    /// Whether the record is only implied, and no server has been a replica.
+    is_dormant: bool,
+    /// Whether no server is recorded, and some have yet to be probed.
+    awaits_probes: bool,
+    /// Whether the recorded server had an id when it was last writable.
+    has_ids: bool,
     /// The latest revision of any server.
     revision: u64,
 }
 
-/// An operator has chosen a server that was not last seen as an enabled primary.
+/// An operator has chosen a server that was not last seen as a primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the server is not an enabled server that accepts writes")]
+#[error("the server does not accept writes")]
 pub struct NotWritable;
 
 impl PrimaryRecord {
     /// Creates a record from the servers as they were listed, each with whether it may have got writers.
-    pub fn new(at: Millis, servers: &[(String, ServerObservation, bool)]) -> Self {
+    pub fn new(at: Millis, is_implied: bool, listed: Vec<(String, ServerObservation, bool)>) -> Self {
         // Beginning at the date, no report about an earlier record of the service matches.
-        let mut record = Self { revision: at.0, ..Self::default() };
-        let has_listed = servers.iter().any(|(_, _, is_listed)| *is_listed);
-        let has_silent = servers.iter().any(|(_, observation, _)| observation.role.is_none());
-        let mut servers: Vec<_> = servers.iter().collect();
-        servers.sort_by_key(|(_, _, is_listed)| !is_listed);
-        for (server, observation, is_listed) in servers.into_iter().take(MAX_SERVERS) {
-            let claim = match observation.role {
-                _ if *is_listed => PrimaryClaim::Inherited,
-                Some(Role::Replica) => PrimaryClaim::Replica,
-                _ if has_listed => PrimaryClaim::Excluded,
-                // It was held back, so the real primary may be the one that does not respond.
-                Some(Role::Primary) if has_silent => PrimaryClaim::Excluded,
-                _ => PrimaryClaim::Unknown,
+        let revision = at.0.wrapping_add(1);
+        let (inherited, others): (Vec<_>, Vec<_>) = listed.into_iter().partition(|(_, _, had)| *had);
+        let servers = inherited.into_iter().chain(others).take(MAX_SERVERS).map(|(server, seen, had)| {
+            let standing = match seen.role {
+                _ if had => Standing::Inherited,
+                Some(Role::Replica) => Standing::Follower,
+                _ => Standing::Outsider,
             };
-            record.put(server, claim, *observation);
-        }
-        record.settle(at);
+            (server, ServerRecord::new(standing, seen, revision))
+        });
+        let servers = servers.collect();
+        let mut record =
+            Self { servers, is_dormant: is_implied, awaits_probes: true, revision, ..Self::default() };
+        record.settle(at, false);
         record
     }
 
@@ -142,221 +145,156 @@ impl PrimaryRecord {
         self.primary.as_ref()
     }
 
-    /// Returns the servers that have reported a role.
+    /// Returns what is known of the recorded server.
+    pub fn recorded(&self) -> Option<&ServerRecord> {
+        self.servers.get(&self.primary.as_ref()?.server)
+    }
+
+    /// Returns the servers that have been probed.
     pub const fn servers(&self) -> &BTreeMap<String, ServerRecord> {
         &self.servers
     }
 
-    /// Returns whether a server gets writers while it passes: it is recorded, or
-    /// [`PrimaryClaim::Inherited`].
-    pub fn admits(&self, server: &str) -> bool {
-        self.is_recorded(server)
-            || self.servers.get(server).is_some_and(|known| known.claim == PrimaryClaim::Inherited)
+    /// Returns whether it restricts nothing, because it is only implied and no server has been a replica.
+    pub const fn is_dormant(&self) -> bool {
+        self.is_dormant
     }
 
-    /// Returns the enabled, writable servers other than the recorded one. Any of them is a conflict.
+    /// Returns whether no server is recorded, and some have yet to be probed.
+    pub const fn awaits_probes(&self) -> bool {
+        self.awaits_probes
+    }
+
+    /// Returns whether a server gets writers while it can take them.
+    pub fn admits(&self, server: &str) -> bool {
+        self.servers.get(server).is_some_and(ServerRecord::is_admitted)
+    }
+
+    /// Returns whether a replica gets readers while it passes.
+    pub fn admits_readers(&self, server: &ServerRecord) -> bool {
+        self.primary.is_none() || server.is_reader || server.is_admitted()
+    }
+
+    /// Returns whether a server keeps its readers although it lags, because it has no primary to follow.
+    pub fn excuses_lag(&self, server: &str) -> bool {
+        self.has_ids
+            && self.recorded().is_some_and(|recorded| !recorded.can_take_writes())
+            && self.servers.get(server).is_some_and(|known| known.is_reader && known.observation.is_passing)
+    }
+
+    /// Returns the writable servers other than the recorded one. Any of them that is enabled is a conflict.
     pub fn rivals(&self) -> impl Iterator<Item = (&String, &ServerRecord)> {
+        let is_rival = |known: &ServerRecord| known.is_writable() && known.standing != Standing::Recorded;
         self.servers
             .iter()
-            .filter(|(server, known)| known.observation.is_writable() && !self.is_recorded(server))
+            .filter(move |(_, known)| !self.is_dormant && !self.awaits_probes && is_rival(known))
     }
 
-    /// Returns false if the check does not tell roles apart, so that the record restricts no list.
-    pub fn has_roles(&self) -> bool {
-        let observations = || self.servers.values().map(|known| known.observation);
-        let is_total_outage = !self.servers.is_empty() && observations().all(|one| !one.is_passing);
-        is_total_outage || observations().any(|one| one.role.is_some())
+    /// Returns whether it restricts no list: it is dormant, or the check does not tell roles apart.
+    pub fn lacks_roles(&self) -> bool {
+        let observations = || self.servers.values().map(|known| &known.observation);
+        self.is_dormant
+            || (observations().any(ServerObservation::lacks_role)
+                && observations().all(|one| one.role.is_none()))
     }
 
-    /// Returns whether an excluded server has left, and may be among those that have not been probed yet.
-    pub const fn has_departed(&self) -> bool {
-        !self.departed.is_empty()
-    }
-
-    /// Returns the number that changes with everything that is recorded of a server; 0 if nothing is.
+    /// Returns the number that changes with the state and the standing of a server; 0 if it is unknown.
     pub fn revision_of(&self, server: &str) -> u64 {
         self.servers.get(server).map_or(0, |known| known.revision)
     }
 
-    /// Returns the time after which the claim of a server changes, if nothing else happens.
+    /// Returns the time after which the promotion of a server, or its change of source, no longer counts.
     pub fn wait_of(&self, server: &str) -> Option<ClaimWait> {
         let known = self.servers.get(server)?;
-        let is_replica = known.observation.role == Some(Role::Replica) && !known.observation.is_stale;
-        match known.claim {
-            PrimaryClaim::Promoted => {
-                Some(ClaimWait { revision: known.claim_revision, duration: PROMOTION_WINDOW })
-            }
-            PrimaryClaim::Replica if is_replica && self.is_recorded(server) => {
-                Some(ClaimWait { revision: known.revision, duration: DEMOTION_GRACE })
-            }
-            _ => None,
-        }
+        (known.standing == Standing::Promoted || known.has_changed_over)
+            .then_some(ClaimWait { revision: known.standing_revision, duration: PROMOTION_WINDOW })
     }
 
     /// Applies a report, and moves the record if the rules say so. `at` is the date.
     pub fn report(&mut self, report: &RoleReport, at: Millis) {
-        let RoleReport { server, revision, observation, has_waited, is_unchecked } = report;
-        if self.revision_of(server) != *revision {
+        let server = &report.server;
+        if self.revision_of(server) != report.revision {
             return;
         }
-        let may_be_added = |one: &ServerObservation| one.role.is_some() && self.servers.len() < MAX_SERVERS;
-        match observation {
-            Some(observation) if self.servers.contains_key(server) || may_be_added(observation) => {
-                self.put(server, self.next_claim(server, *observation, *has_waited), *observation);
-                self.departed.retain(|address| address != address_of(server));
+        match &report.observation {
+            Some(observation) => self.observe(server, observation.clone(), false),
+            None if report.is_unchecked => {
+                self.servers.retain(|other, known| other != server && !known.is_deregistered);
+                self.primary.take_if(|primary| !self.servers.contains_key(&primary.server));
             }
-            Some(_) => {}
-            None => self.remove(server, *is_unchecked),
+            None if self.is_recorded(server) => self.observe(server, ServerObservation::default(), true),
+            None => drop(self.servers.remove(server)),
         }
-        self.settle(at);
+        if report.has_waited {
+            self.end_wait(server);
+        }
+        self.awaits_probes = report.awaits_others && self.servers.len() < MAX_SERVERS;
+        self.settle(at, report.is_declared);
+        self.review_readers(server, report.is_confirmed);
     }
 
     /// Records the server that an operator has chosen. No earlier promotion counts after that.
     ///
     /// # Errors
-    /// Fails unless the server was last seen as an enabled primary, because writers would have none.
+    /// Fails unless the server accepts writes and streams from no other, because writers would have none.
     pub fn choose(&mut self, server: &str, at: Millis) -> Result<(), NotWritable> {
-        self.servers.get(server).filter(|known| known.observation.is_writable()).ok_or(NotWritable)?;
+        let ServerRecord { observation, upstream, .. } = self.servers.get(server).ok_or(NotWritable)?;
+        if observation.role != Some(Role::Primary) || (observation.has_channel && upstream.is_some()) {
+            return Err(NotWritable);
+        }
+        self.is_dormant = false;
         if !self.is_recorded(server) {
             self.hand_over(server, at);
         }
-        self.exclude(|known| matches!(known.claim, PrimaryClaim::Promoted | PrimaryClaim::Inherited));
+        self.exclude(|known| known.standing == Standing::Promoted);
         Ok(())
-    }
-
-    fn remove(&mut self, server: &str, is_unchecked: bool) {
-        let was_excluded =
-            self.servers.remove(server).is_some_and(|known| known.claim == PrimaryClaim::Excluded);
-        self.primary.take_if(|primary| primary.server == server);
-        let address = address_of(server);
-        if is_unchecked {
-            self.departed.clear();
-        } else if was_excluded && self.servers.keys().all(|other| address_of(other) != address) {
-            self.departed.push(address.to_owned());
-            self.departed.drain(..self.departed.len().saturating_sub(MAX_DEPARTED));
-        }
-    }
-
-    /// Returns the claim of a server that the record lacks. It may have moved from another service
-    /// cluster.
-    fn first_claim(&self, server: &str) -> PrimaryClaim {
-        let present = self.with_claim(PrimaryClaim::Excluded).map(|(other, _)| address_of(other));
-        let mut excluded = present.chain(self.departed.iter().map(String::as_str));
-        if excluded.any(|address| address == address_of(server)) {
-            PrimaryClaim::Excluded
-        } else {
-            PrimaryClaim::Unknown
-        }
     }
 
     fn is_recorded(&self, server: &str) -> bool {
         self.primary.as_ref().is_some_and(|primary| primary.server == server)
     }
 
-    fn recorded(&self) -> Option<&ServerRecord> {
-        self.servers.get(&self.primary.as_ref()?.server)
-    }
-
-    fn with_claim(&self, claim: PrimaryClaim) -> impl Iterator<Item = (&String, &ServerRecord)> {
-        self.servers.iter().filter(move |(_, known)| known.claim == claim)
-    }
-
-    fn has_working_primary(&self) -> bool {
-        let inherited = self.with_claim(PrimaryClaim::Inherited).map(|(_, known)| known);
-        self.recorded().into_iter().chain(inherited).any(|known| known.observation.keeps_the_record())
-    }
-
-    fn next_claim(&self, server: &str, observation: ServerObservation, has_waited: bool) -> PrimaryClaim {
-        use PrimaryClaim::{Demoted, Excluded, Promoted, Recorded, Replica};
-        let known = self.servers.get(server);
-        let claim = known.map_or_else(|| self.first_claim(server), |known| known.claim);
-        let is_recorded = self.is_recorded(server);
-        match (claim, observation.role.filter(|_| !observation.is_stale)) {
-            (Replica, Some(Role::Replica)) if is_recorded && has_waited => Demoted,
-            (Demoted, Some(Role::Replica)) => Demoted,
-            (_, Some(Role::Replica)) => Replica,
-            (_, Some(Role::Primary)) if is_recorded => Recorded,
-            (Replica, Some(Role::Primary)) => Promoted,
-            (Promoted, _) if has_waited && self.has_working_primary() => Excluded,
-            _ => claim,
+    fn observe(&mut self, server: &str, mut observation: ServerObservation, is_deregistered: bool) {
+        if !self.servers.contains_key(server) && self.servers.len() < MAX_SERVERS {
+            self.revision = self.revision.wrapping_add(1);
+            let known = ServerRecord::new(Standing::Outsider, observation, self.revision);
+            self.servers.insert(server.to_owned(), known);
+        } else if let Some(known) = self.servers.get_mut(server) {
+            if observation.is_down() {
+                observation.id.clone_from(&known.observation.id);
+            }
+            if (&known.observation, known.is_deregistered) != (&observation, is_deregistered) {
+                (known.observation, known.is_deregistered) = (observation, is_deregistered);
+                self.revise(server);
+            }
         }
     }
 
-    /// Makes the changes that follow from the claims and the latest observations.
-    fn settle(&mut self, at: Millis) {
-        let is_inherited = |known: &ServerRecord| known.claim == PrimaryClaim::Inherited;
-        let works = |known: &ServerRecord| known.observation.is_writable() && known.observation.is_passing;
-        if self.servers.values().any(|known| is_inherited(known) && works(known)) {
-            self.exclude(|known| {
-                is_inherited(known) && !(known.observation.is_passing && known.observation.is_enabled)
-            });
-        }
-        // Each round uses up the claim of a server, so this ends.
-        while let Some(successor) = self.successor().cloned() {
-            self.hand_over(&successor, at);
+    /// Gives a server a new revision.
+    fn revise(&mut self, server: &str) -> Option<&mut ServerRecord> {
+        let known = self.servers.get_mut(server)?;
+        self.revision = self.revision.wrapping_add(1);
+        known.revision = self.revision;
+        Some(known)
+    }
+
+    fn set_standing(&mut self, server: &str, standing: Standing) {
+        if self.servers.get(server).is_some_and(|known| known.standing != standing)
+            && let Some(known) = self.revise(server)
+        {
+            (known.standing, known.standing_revision) = (standing, known.revision);
+            known.is_reader = false;
         }
     }
 
-    /// Returns the server that takes the record now.
-    fn successor(&self) -> Option<&String> {
-        let mut inherited = self.with_claim(PrimaryClaim::Inherited);
-        if let Some((server, known)) = inherited.next() {
-            let may_be_a_replica = known.observation == ServerObservation::PASSING;
-            return (inherited.next().is_none() && !may_be_a_replica).then_some(server);
-        }
-        if self.has_working_primary() {
-            return None;
-        }
-        let first = |claim| {
-            let confirmed = self.rivals().filter(|(_, one)| one.claim == claim && !one.observation.is_stale);
-            confirmed.min_by_key(|(_, one)| (!one.observation.is_passing, one.claim_revision))
-        };
-        let only_writable = || {
-            let mut rivals = self.rivals();
-            rivals.next().filter(|(_, only)| !only.observation.is_stale && rivals.next().is_none())
-        };
-        let found = first(PrimaryClaim::Promoted).or_else(|| match self.recorded() {
-            None => first(PrimaryClaim::Unknown),
-            // Patroni may elect a former primary that no probe has seen as a replica.
-            Some(recorded) if recorded.claim == PrimaryClaim::Demoted => only_writable(),
-            Some(_) => None,
-        });
-        found.map(|(server, _)| server)
-    }
-
-    fn hand_over(&mut self, successor: &str, at: Millis) {
-        let former = self.primary.replace(RecordedServer { server: successor.to_owned(), since: at });
-        if let Some(RecordedServer { server, .. }) = former {
-            let was_writable =
-                self.servers.get(&server).is_some_and(|one| one.claim == PrimaryClaim::Recorded);
-            let claim = if was_writable { PrimaryClaim::Excluded } else { PrimaryClaim::Replica };
-            self.set_claim(&server, claim);
-        }
-        self.set_claim(successor, PrimaryClaim::Recorded);
-    }
-
+    /// Makes outsiders of some servers.
     fn exclude(&mut self, is_excluded: impl Fn(&ServerRecord) -> bool) {
-        let excluded = self.servers.iter().filter(|(_, known)| is_excluded(known));
-        for server in excluded.map(|(server, _)| server.clone()).collect::<Vec<_>>() {
-            self.set_claim(&server, PrimaryClaim::Excluded);
+        for server in self.select(is_excluded) {
+            self.set_standing(&server, Standing::Outsider);
         }
     }
 
-    fn set_claim(&mut self, server: &str, claim: PrimaryClaim) {
-        if let Some(observation) = self.servers.get(server).map(|known| known.observation) {
-            self.put(server, claim, observation);
-        }
-    }
-
-    /// Stores a server with a new revision, unless nothing changes.
-    fn put(&mut self, server: &str, claim: PrimaryClaim, observation: ServerObservation) {
-        let unchanged = self.servers.get(server).filter(|known| known.claim == claim);
-        if unchanged.is_some_and(|known| known.observation == observation) {
-            return;
-        }
-        let revision = self.revision.wrapping_add(1);
-        let claim_revision = unchanged.map_or(revision, |known| known.claim_revision);
-        self.revision = revision;
-        self.servers.insert(server.to_owned(), ServerRecord { claim, observation, revision, claim_revision });
+    fn select(&self, is_selected: impl Fn(&ServerRecord) -> bool) -> Vec<String> {
+        self.servers.iter().filter(|(_, known)| is_selected(known)).map(|(name, _)| name.clone()).collect()
     }
 }

@@ -1,74 +1,151 @@
 //! What the record of a primary holds about each server.
 
+use crate::facts;
+use crate::plugin::Verdict;
 use crate::roles::Role;
 use serde::{Deserialize, Serialize};
+use std::ops::Not;
 
-/// The claim of a server to the record, which follows from its past roles.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The facts that a [`ServerObservation`] takes from a verdict, besides the role.
+pub(crate) const REPLICATION_FACTS: [&str; 5] = ["id", "source", "link", "channel", "topology"];
+
+/// The relation of a server to the recorded one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum PrimaryClaim {
-    /// It has never been seen as a replica. It takes only an empty record.
-    Unknown,
-    /// Its last known role is replica. The recorded server can have this claim too.
-    Replica,
-    /// It was a replica, and has become writable. It replaces a recorded server that does not work.
-    Promoted,
-    /// It has lost the record while it was writable, or its promotion no longer counts.
-    Excluded,
-    /// It has the record, and its last known role is primary.
+#[schemars(rename = "ServerStanding")]
+pub enum Standing {
+    /// It has the record.
     Recorded,
-    /// It has the record, and has been a replica for [`DEMOTION_GRACE`](super::DEMOTION_GRACE).
-    Demoted,
-    /// It got writers when the record was created. It keeps them until one such server is left or is chosen.
+    /// It last streamed from the recorded server, also indirectly.
+    Follower,
+    /// It was a follower, and has become writable.
+    Promoted,
+    /// It got writers before the record existed, and keeps them until one such server is left or is chosen.
     Inherited,
+    /// Any other server, such as a former primary or a new server.
+    Outsider,
 }
 
-/// The state of a server according to its probes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The state of a server according to its probes. The default is a server that does not respond.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ServerObservation {
     /// The role in its last verdict, passed or failed; `None` if it does not respond, or reports no role.
     pub role: Option<Role>,
     /// Whether it passes its check, after thresholds and second opinions. A second primary does.
     pub is_passing: bool,
-    /// Whether its check has stopped giving verdicts, so that the other fields may be outdated.
+    /// Whether its check gives no verdicts, so that the other fields may be outdated.
+    #[serde(skip_serializing_if = "Not::not")]
     pub is_stale: bool,
-    /// Whether its client and operators let consumers call it.
-    pub is_enabled: bool,
+    /// The name by which its replicas know it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The `id` of the server from which it streams.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// Whether it streams, even if its check cannot see from where.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub has_link: bool,
+    /// Whether it accepts writes, but is set up to replicate. That is no promotion.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub has_channel: bool,
+    /// Whether it belongs to a cluster that has several primaries by design.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub is_peer: bool,
 }
 
 impl ServerObservation {
-    /// A server that passes, and whose role is not known.
-    pub const PASSING: Self = Self { role: None, is_passing: true, is_stale: false, is_enabled: true };
-    /// A server that does not respond.
-    pub const FAILING: Self = Self { is_passing: false, ..Self::PASSING };
-
-    /// Returns whether it is enabled, and was last seen as a primary.
-    pub fn is_writable(self) -> bool {
-        self.is_enabled && self.role == Some(Role::Primary)
+    /// Reads a conclusive verdict.
+    pub(crate) fn of(verdict: &Verdict, is_passing: bool) -> Self {
+        let Some(role) = Role::of(verdict) else { return Self { is_passing, ..Self::default() } };
+        let [id, source, link, channel, topology] =
+            REPLICATION_FACTS.map(|name| facts::value(&verdict.facts, name).filter(|text| !text.is_empty()));
+        let has_channel = channel == Some("true");
+        Self {
+            // The node may have given such a verdict the role that follows from the record.
+            role: Some(if has_channel { Role::Primary } else { role }),
+            is_passing,
+            is_stale: false,
+            id: id.map(str::to_owned),
+            source: source.map(str::to_owned),
+            has_link: link == Some("up"),
+            has_channel,
+            is_peer: topology == Some("multi-primary"),
+        }
     }
 
-    /// Returns whether it passes, and is not known to be a replica.
-    pub fn can_take_writes(self) -> bool {
-        self.is_passing && self.role != Some(Role::Replica)
+    /// Returns whether it is known not to respond.
+    pub(crate) const fn is_down(&self) -> bool {
+        self.role.is_none() && !self.is_passing && !self.is_stale
     }
 
-    /// Returns whether no promotion replaces a recorded server in this state.
-    pub(super) fn keeps_the_record(self) -> bool {
-        self.can_take_writes() && self.is_enabled && !self.is_stale
+    /// Returns whether its check passes it without telling roles apart.
+    pub(crate) const fn lacks_role(&self) -> bool {
+        self.role.is_none() && self.is_passing && !self.is_stale
     }
 }
 
 /// One server in the record of a primary.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerRecord {
-    /// Its claim to the record.
-    #[serde(rename = "standing")]
-    pub claim: PrimaryClaim,
-    /// The last report about it.
+    /// Its relation to the recorded server.
+    pub standing: Standing,
+    /// The last report about it. One that does not respond keeps its `id`.
     pub observation: ServerObservation,
-    /// The revision of its last change.
+    /// The server of the service from which it streams now.
+    pub upstream: Option<String>,
+    /// The latest `upstream` that it has had.
+    pub(super) last_upstream: Option<String>,
+    /// Whether it has left its source as a follower, within the [window](super::PROMOTION_WINDOW).
+    pub(super) has_changed_over: bool,
+    /// Whether it is a follower that had a link when the recorded server last worked.
+    pub(super) is_reader: bool,
+    /// Whether it is the recorded server, and is no longer registered.
+    pub is_deregistered: bool,
+    /// Changes whenever a probe that started earlier must not count.
     pub(super) revision: u64,
-    /// The revision of the last change of its claim, which orders promotions.
-    #[serde(rename = "standing_revision")]
-    pub(super) claim_revision: u64,
+    /// The revision at which it was promoted or changed over, which orders promotions.
+    pub(super) standing_revision: u64,
+}
+
+impl ServerRecord {
+    pub(super) const fn new(standing: Standing, observation: ServerObservation, revision: u64) -> Self {
+        Self {
+            standing,
+            observation,
+            upstream: None,
+            last_upstream: None,
+            has_changed_over: false,
+            is_reader: false,
+            is_deregistered: false,
+            revision,
+            standing_revision: revision,
+        }
+    }
+
+    /// Returns its role. A writable server is a replica while its channel belongs to the service.
+    pub fn role(&self) -> Option<Role> {
+        let replicates = self.upstream.is_some() || self.standing == Standing::Follower;
+        if self.observation.has_channel && replicates { Some(Role::Replica) } else { self.observation.role }
+    }
+
+    /// Returns whether it was last seen as a primary.
+    pub fn is_writable(&self) -> bool {
+        self.role() == Some(Role::Primary)
+    }
+
+    /// Returns whether it passes, and is not known to be a replica.
+    pub fn can_take_writes(&self) -> bool {
+        self.observation.is_passing && self.role() != Some(Role::Replica)
+    }
+
+    /// Returns whether it gets writers while it can take them.
+    pub const fn is_admitted(&self) -> bool {
+        matches!(self.standing, Standing::Recorded | Standing::Inherited)
+    }
+
+    /// Returns whether the record may move to it.
+    pub(super) fn is_candidate(&self) -> bool {
+        self.is_writable() && !self.observation.is_stale && self.standing != Standing::Recorded
+    }
 }

@@ -2,119 +2,119 @@
 
 use super::*;
 
-const WRITABLE: ServerObservation =
-    ServerObservation { role: Some(Role::Primary), ..ServerObservation::PASSING };
-const STANDBY: ServerObservation =
-    ServerObservation { role: Some(Role::Replica), ..ServerObservation::FAILING };
-const FAILING: ServerObservation = ServerObservation::FAILING;
-
-fn record(servers: &[(&str, ServerObservation, bool)]) -> PrimaryRecord {
-    let servers =
-        servers.iter().map(|(server, observation, is_listed)| ((*server).into(), *observation, *is_listed));
-    PrimaryRecord::new(Millis(1), &servers.collect::<Vec<_>>())
+fn writable(id: &str) -> ServerObservation {
+    ServerObservation { role: Some(Role::Primary), is_passing: true, id: Some(id.into()), ..down() }
 }
 
-fn report_of(record: &PrimaryRecord, server: &str, observation: Option<ServerObservation>) -> RoleReport {
-    RoleReport::new(server.into(), record.revision_of(server), observation)
+fn replica(id: &str, source: Option<&str>) -> ServerObservation {
+    ServerObservation { role: Some(Role::Replica), source: source.map(Into::into), ..writable(id) }
+}
+
+fn down() -> ServerObservation {
+    ServerObservation::default()
+}
+
+fn report_of(record: &PrimaryRecord, server: &str, observation: ServerObservation) -> RoleReport {
+    let (revision, observation) = (record.revision_of(server), Some(observation));
+    RoleReport { server: server.into(), revision, observation, is_confirmed: true, ..RoleReport::default() }
 }
 
 fn see(record: &mut PrimaryRecord, server: &str, observation: ServerObservation) {
-    record.report(&report_of(record, server, Some(observation)), Millis(2));
+    record.report(&report_of(record, server, observation), Millis(2));
 }
 
 fn primary(record: &PrimaryRecord) -> Option<&str> {
     record.primary().map(|primary| &*primary.server)
 }
 
-#[test]
-fn a_server_that_was_held_back_does_not_take_a_record_that_begins_in_an_outage() {
-    let held_back = ServerObservation { is_passing: false, ..WRITABLE };
-    let mut record = record(&[("a", held_back, false), ("b", FAILING, false)]);
-    see(&mut record, "a", WRITABLE);
-    assert_eq!(primary(&record), None);
-    see(&mut record, "b", WRITABLE);
-    assert_eq!(primary(&record), Some("b"));
+fn pair() -> PrimaryRecord {
+    let mut record = PrimaryRecord::new(Millis(1), true, Vec::new());
+    see(&mut record, "a", writable("1"));
+    assert!(record.is_dormant());
+    see(&mut record, "b", replica("2", Some("1")));
+    assert_eq!((primary(&record), record.servers()["b"].standing), (Some("a"), Standing::Follower));
+    record
 }
 
 #[test]
-fn a_former_primary_stays_excluded_in_another_service_cluster_until_the_check_is_removed() {
-    for (leaves_first, is_unchecked) in [(false, false), (true, false), (true, true)] {
-        let mut record = record(&[("a:1:OLD", WRITABLE, false), ("b:1:OLD", WRITABLE, true)]);
-        if !leaves_first {
-            see(&mut record, "a:1:NEW", WRITABLE);
-        }
-        for server in ["a:1:OLD", "b:1:OLD"] {
-            record.report(&RoleReport { is_unchecked, ..report_of(&record, server, None) }, Millis(2));
-        }
-        see(&mut record, "a:1:NEW", WRITABLE);
-        see(&mut record, "b:1:NEW", WRITABLE);
-        assert_eq!(primary(&record), Some(if is_unchecked { "a:1:NEW" } else { "b:1:NEW" }));
+fn only_a_later_probe_of_the_primary_takes_the_readers_from_a_replica_without_a_link() {
+    let mut record = pair();
+    let earlier = report_of(&record, "a", writable("1"));
+    see(&mut record, "b", replica("2", None));
+    record.report(&earlier, Millis(2));
+    record.report(&RoleReport { is_confirmed: false, ..report_of(&record, "a", writable("1")) }, Millis(2));
+    for (observation, is_reader) in [(down(), true), (writable("1"), false), (down(), false)] {
+        see(&mut record, "a", observation);
+        assert_eq!(record.admits_readers(&record.servers()["b"]), is_reader);
+        assert_eq!(record.excuses_lag("b"), is_reader);
     }
 }
 
 #[test]
-fn a_report_about_an_earlier_revision_is_ignored() {
-    let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
-    let late = report_of(&record, "a", Some(STANDBY));
-    see(&mut record, "a", FAILING);
-    see(&mut record, "b", WRITABLE);
-    let before = record.clone();
-    record.report(&late, Millis(3));
-    assert_eq!(record, before);
-}
-
-#[test]
-fn a_promoted_server_takes_the_record_only_while_it_is_confirmed_and_enabled() {
-    let stale = ServerObservation { is_stale: true, ..WRITABLE };
-    let disabled = ServerObservation { is_enabled: false, ..WRITABLE };
-    for unfit in [FAILING, stale, disabled] {
-        let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
-        see(&mut record, "b", WRITABLE);
-        see(&mut record, "b", unfit);
-        see(&mut record, "a", FAILING);
-        assert_eq!(primary(&record), Some("a"), "{unfit:?}");
-        see(&mut record, "b", WRITABLE);
-        assert_eq!(primary(&record), Some("b"), "{unfit:?}");
+fn a_source_that_matches_no_server_or_several_changes_no_standing() {
+    let mut record = pair();
+    see(&mut record, "twin", writable("1"));
+    for source in ["1", "9"] {
+        see(&mut record, "b", replica("2", Some(source)));
+        see(&mut record, "c", replica("3", Some(source)));
+        let standings = ["b", "c"].map(|server| record.servers()[server].standing);
+        assert_eq!(standings, [Standing::Follower, Standing::Outsider]);
     }
 }
 
 #[test]
-fn an_excluded_server_does_not_take_an_empty_record() {
-    let mut record = record(&[("a", WRITABLE, false), ("b", WRITABLE, true)]);
-    record.report(&report_of(&record, "b", None), Millis(2));
-    assert_eq!((primary(&record), record.rivals().count()), (None, 1));
-    see(&mut record, "c", WRITABLE);
-    assert_eq!(primary(&record), Some("c"));
+fn a_restored_record_goes_to_the_only_writable_server_once_all_are_probed() {
+    for (other, expected) in [(down(), Some("a")), (writable("2"), None), (replica("2", Some("9")), None)] {
+        let mut record = PrimaryRecord::from(StoredRecord::V2(pair()).restored());
+        record
+            .report(&RoleReport { awaits_others: true, ..report_of(&record, "a", writable("1")) }, Millis(2));
+        assert!(!record.admits("a") && !record.lacks_roles());
+        see(&mut record, "b", other);
+        assert_eq!((primary(&record), record.admits("a")), (expected, expected.is_some()));
+    }
 }
 
 #[test]
-fn a_listed_server_without_a_published_role_is_recorded_only_as_a_primary() {
-    let unpublished = ServerObservation::PASSING;
-    let mut record = record(&[("a", unpublished, true), ("b", unpublished, true)]);
-    see(&mut record, "a", FAILING);
-    assert!(record.admits("a") && record.admits("b") && primary(&record).is_none());
-    see(&mut record, "b", ServerObservation { is_passing: true, ..STANDBY });
+fn the_record_of_readers_ends_when_its_server_streams_from_outside() {
+    for is_passing in [true, false] {
+        let mut record = pair();
+        see(&mut record, "a", ServerObservation { is_passing, ..replica("1", Some("9")) });
+        assert_eq!(primary(&record).is_none(), is_passing);
+    }
+}
+
+#[test]
+fn a_cluster_of_peers_implies_no_record() {
+    let mut record = PrimaryRecord::new(Millis(1), true, Vec::new());
+    see(&mut record, "a", ServerObservation { is_peer: true, ..writable("1") });
+    see(&mut record, "b", replica("2", Some("1")));
+    assert!(record.is_dormant());
+}
+
+#[test]
+fn an_operator_may_choose_a_server_with_a_stopped_channel() {
+    let mut record = pair();
+    let with_channel = ServerObservation { has_channel: true, ..writable("2") };
+    see(&mut record, "b", ServerObservation { source: Some("1".into()), ..with_channel.clone() });
+    assert_eq!(record.choose("b", Millis(3)), Err(NotWritable));
+    see(&mut record, "a", down());
+    see(&mut record, "b", with_channel);
     assert_eq!(primary(&record), Some("a"));
+    record.choose("b", Millis(3)).unwrap();
+    assert!(record.admits("b") && record.servers()["b"].can_take_writes());
 }
 
 #[test]
-fn a_choice_needs_a_writable_server_and_ends_all_promotions() {
-    let mut record = record(&[("a", WRITABLE, true), ("b", STANDBY, false)]);
-    assert_eq!(["b", "c"].map(|server| record.choose(server, Millis(2))), [Err(NotWritable); 2]);
-    see(&mut record, "b", WRITABLE);
-    record.choose("a", Millis(3)).unwrap();
-    see(&mut record, "a", FAILING);
-    assert_eq!(record.primary(), Some(&RecordedServer { server: "a".into(), since: Millis(1) }));
-
-    record.choose("b", Millis(4)).unwrap();
-    let before = record.clone();
-    record.choose("b", Millis(5)).unwrap();
-    assert_eq!((primary(&record), &record), (Some("b"), &before));
+fn both_forms_of_a_record_are_read_back() {
+    for stored in [StoredRecord::V1(v1::PrimaryRecord::default()), StoredRecord::V2(pair())] {
+        let text = serde_json::to_string(&stored).unwrap();
+        assert_eq!(serde_json::from_str::<StoredRecord>(&text).unwrap(), stored);
+    }
 }
 
 #[test]
 fn the_number_of_servers_is_limited() {
-    let mut record = record(&[]);
-    (0..=MAX_SERVERS).for_each(|number| see(&mut record, &number.to_string(), STANDBY));
+    let mut record = pair();
+    (0..MAX_SERVERS).for_each(|number| see(&mut record, &number.to_string(), down()));
     assert_eq!(record.servers().len(), MAX_SERVERS);
 }

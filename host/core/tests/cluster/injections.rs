@@ -50,6 +50,7 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::NoCopyBesideAWorkingInstance => (&[B::MixesCopies], with_sites),
         I::SitesChangeNoState => (&[B::ListsCopiesAsOwn], with_sites),
         I::WritersFollowAPromotion => (&[B::DropsPromotions], calm),
+        I::WritersGetThePromotedData | I::ReadersGetThePrimarysData => (&[B::IgnoresReplication], calm),
     }
 }
 
@@ -61,6 +62,7 @@ fn assert_detects(invariant: Invariant, bug: InjectedBug, plan: impl Fn(u64) -> 
             InjectedBug::KeepsNoRecord
             | InjectedBug::PrefersTheFirstServer
             | InjectedBug::DropsPromotions => world().run_failovers(),
+            InjectedBug::IgnoresReplication => world().run_replication(),
             _ => world().run(),
         };
         catch_unwind(AssertUnwindSafe(run)).err()?.downcast_ref::<String>().cloned()

@@ -15,6 +15,7 @@ mod pair;
 mod primaries;
 mod recovery;
 mod replay;
+mod replication;
 mod scripted;
 mod sick;
 mod trio;

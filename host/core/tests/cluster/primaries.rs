@@ -1,4 +1,4 @@
-//! The servers that writers get in a service with one primary, at each of three members.
+//! The servers that writers get in a service with one primary, if its check reports only roles.
 
 use crate::world::Server::{Frozen, Locked, ReadOnly, Stopped, Writable};
 use crate::world::{FaultPlan, World};
@@ -116,31 +116,16 @@ fn a_restart_of_the_new_primary_gives_the_former_one_no_writers() {
 }
 
 #[test]
-fn the_only_writable_server_takes_over_from_one_that_stays_a_replica() {
+fn only_an_operator_moves_the_record_to_a_server_that_was_no_replica() {
     let mut world = after_a_failover();
     world.set_server(B, ReadOnly);
-    assert_next(&mut world, MINUTE, &[&[B], NOTHING]);
-    assert_next(&mut world, 10_000, &[NOTHING, &[A]]);
-}
-
-#[test]
-fn two_excluded_servers_do_not_take_over() {
-    let mut world = after_a_failover();
-    world.add_server(NEW, Writable);
-    world.set_server(B, ReadOnly);
-    assert_next(&mut world, 5 * MINUTE, &[&[B], NOTHING]);
+    assert_next(&mut world, 10 * MINUTE, &[&[B], NOTHING]);
     world.set_server(A, Stopped);
-    assert_next(&mut world, A_WHILE, &[NOTHING, &[NEW]]);
-}
-
-#[test]
-fn a_primary_changes_its_address_once_the_old_one_is_deregistered() {
-    let mut world = with_primary_a();
-    world.set_server(A, Stopped);
-    world.wait(A_WHILE);
     world.add_server(NEW, Writable);
-    assert_next(&mut world, A_WHILE, &[&[A], NOTHING]);
-    world.deregister_server(A);
+    world.deregister_server(B);
+    assert_next(&mut world, A_WHILE, &[NOTHING]);
+    assert_eq!(world.conflicts(), 1);
+    world.choose_server(NEW);
     assert_next(&mut world, 1_000, &[NOTHING, &[NEW]]);
 }
 
@@ -214,13 +199,13 @@ fn one_of_two_simultaneous_promotions_gets_the_writers() {
 }
 
 #[test]
-fn a_disabled_primary_does_not_return_beside_its_successor() {
+fn a_disabled_primary_keeps_the_record() {
     let mut world = with_primary_a();
     world.enable_server(A, false);
     world.set_server(B, Writable);
-    assert_next(&mut world, A_WHILE, &[&[A], NOTHING, &[B]]);
+    assert_next(&mut world, A_WHILE, &[&[A], NOTHING]);
     world.enable_server(A, true);
-    assert_next(&mut world, A_WHILE, &[&[B]]);
+    assert_next(&mut world, A_WHILE, &[NOTHING, &[A]]);
 }
 
 #[test]

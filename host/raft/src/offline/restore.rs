@@ -45,8 +45,6 @@ pub struct RestoreSummary {
     pub keys: BTreeSet<String>,
     /// The instances that an operator had disabled, each with its `ip:port:cluster`.
     pub disabled: Vec<(ServiceKey, String)>,
-    /// The recorded primaries, each with its `ip:port:cluster`.
-    pub primaries: Vec<(ServiceKey, String)>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -171,23 +169,19 @@ fn build(
     let (db, node) = Db::open(path, Some(node.unwrap_or_else(generate_id)))?;
     let mut rows = 0;
     let mut disabled = Vec::new();
-    let mut primaries = Vec::new();
     let mut batch = RowBatch::default();
     while let Some(item) = backup.next() {
         match item? {
-            BackupItem::Row(row) => {
+            BackupItem::Row(mut row) => {
+                if let Some(Row::Primary(record)) = &mut row.row {
+                    **record = record.restored();
+                }
                 batch.push(backup.line(), &row)?;
                 rows += 1;
-                match (row.key, row.row) {
-                    (RowKey::Overlay(service, id), Some(Row::Overlay(overlay)))
-                        if overlay.effective_enabled() == Some(false) =>
-                    {
-                        disabled.push((service, id));
-                    }
-                    (RowKey::Primary(service), Some(Row::Primary(record))) => {
-                        primaries.extend(record.primary().map(|primary| (service, primary.server.clone())));
-                    }
-                    _ => {}
+                if let (RowKey::Overlay(service, id), Some(Row::Overlay(overlay))) = (row.key, row.row)
+                    && overlay.effective_enabled() == Some(false)
+                {
+                    disabled.push((service, id));
                 }
             }
             BackupItem::File(chunk) => {
@@ -211,7 +205,7 @@ fn build(
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
     let header = backup.header().cloned();
-    Ok(RestoreSummary { node, group, rows, header, keys: backup.keys().clone(), disabled, primaries })
+    Ok(RestoreSummary { node, group, rows, header, keys: backup.keys().clone(), disabled })
 }
 
 /// Rows for one transaction.

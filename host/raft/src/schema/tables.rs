@@ -31,7 +31,7 @@ use std::ops::{Range, RangeFrom};
 /// instances. Format 6 added check bindings, and the previous checks of services. Format 7 added roles
 /// without users, the check records of persistent instances, and more options of bindings. Format 8 added the
 /// remembered versions of plugins, and their command. Format 9 added the recorded primaries of services.
-/// Format 10 added the marks of drains, and their commands.
+/// Format 10 added the marks of drains, the records that follow the replication, and their commands.
 pub(crate) const FORMAT: u32 = 10;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;

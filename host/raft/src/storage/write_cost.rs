@@ -67,6 +67,7 @@ fn steers_calls(command: &Command) -> bool {
                 | Command::SetHealth { .. }
                 | Command::RecordChecks(_)
                 | Command::SetFacts { .. }
+                | Command::FollowPrimary { .. }
                 | Command::Primary { .. }
                 | Command::Drain { .. }
                 | Command::EndDrain { .. }

@@ -34,7 +34,7 @@ async fn assert_opens(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     std::fs::copy(release.join(file), &path).unwrap();
-    assert_rows_preserved(release, file, &path, |_| true).await;
+    assert_rows_preserved(release, file, &path, Some).await;
 }
 
 async fn assert_restores(release: &Path, file: &str) {
@@ -44,18 +44,25 @@ async fn assert_restores(release: &Path, file: &str) {
     offline::restore(&mut backup, &path, Some(1), &mut NoFiles).unwrap();
     // A restored cluster generates a new token key.
     let is_token_secret = |row: &Value| row[0]["Access"] == "Tokens";
-    assert_rows_preserved(release, file, &path, |row| !is_token_secret(row)).await;
+    let restored = |mut row: Value| {
+        if row[0].get("Primary").is_some() {
+            // There may have been a failover since the backup.
+            row[1] = serde_json::json!({ "Primary": { "primary": null, "is_dormant": true } });
+        }
+        Some(row).filter(|row| !is_token_secret(row))
+    };
+    assert_rows_preserved(release, file, &path, restored).await;
 }
 
 async fn assert_rows_preserved(
     release: &Path,
     file: &str,
     path: &Path,
-    is_expected: impl Fn(&Value) -> bool,
+    expected: impl Fn(Value) -> Option<Value>,
 ) {
     let recorded = std::fs::read_to_string(release.join("rows.json")).unwrap();
     let recorded: Vec<Value> = serde_json::from_str(&recorded).unwrap();
-    let recorded: Value = recorded.into_iter().filter(|row| is_expected(row)).collect();
+    let recorded: Value = recorded.into_iter().filter_map(expected).collect();
     for start in ["first", "second"] {
         let mut node = Node::open(options(path)).await;
         let rows: Vec<_> = node.rows().clone().into_iter().collect();

@@ -278,7 +278,12 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         },
         Command::Primary {
             service: service("orders-db"),
-            op: muster_core::primary::PrimaryOp::Start { passing: vec![id()] },
+            op: muster_core::primary::v1::PrimaryOp::Start { passing: vec![id()] },
+            at: Millis(5),
+        },
+        Command::FollowPrimary {
+            service: service("orders-db"),
+            op: muster_core::primary::PrimaryOp::Reconcile { passing: vec![id()] },
             at: Millis(5),
         },
         Command::Drain { service: orders(), metadata_id: id(), at: Millis(6) },

@@ -238,7 +238,7 @@ async fn service_info(
 ) -> GrpcResult {
     let grpc_naming = call.app;
     let connection = call.connection;
-    grpc_naming.lists.ensure_current(key)?;
+    grpc_naming.lists.ensure_callable(key)?;
     let keys = grpc_naming.keys_for(connection);
     let time = connection.list_times().for_response(grpc_naming.clock.list_time(), key);
     let (hosts, protected) = grpc_naming

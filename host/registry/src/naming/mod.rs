@@ -79,6 +79,7 @@ pub async fn start(
         let now = clock.now();
         batch.into_iter().for_each(|change| naming.apply_committed(now, change));
     }
+    naming.verify_primaries(clock.now());
     // The first tick schedules housekeeping.
     naming.tick(clock.now());
     let NamingInbox { requests, committed, executor } = inbox;

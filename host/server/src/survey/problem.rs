@@ -35,6 +35,7 @@ impl Impact {
             | Code::ServiceMultiplePrimaries
             | Code::ServiceNoPrimary
             | Code::ServiceWritableReplicas
+            | Code::ServiceUnrecordedPrimary
             | Code::ServiceDegraded
             | Code::ServiceEmpty
             | Code::ConfigStale

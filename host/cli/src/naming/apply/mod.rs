@@ -17,7 +17,7 @@ use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster, S
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::namespaces;
-use muster_command::service_client::{Request, ServiceClient};
+use muster_command::service_client::{Request, ServiceClient, with_replication};
 use muster_core::service::KEY_KEEP;
 use muster_settings::MetadataOwner;
 use muster_settings::declaration::{self, Declarations, DeclaredService};
@@ -284,24 +284,30 @@ async fn plan_service(
     }
     let mut stored_checkers = BTreeSet::new();
     let mut supports_readiness = true;
-    for (cluster, check) in &declared.checks {
-        let validated = client.validate_check(cluster, &check.checker).await;
-        let validated =
-            validated.map_err(|reason| Failure::failed(format!("check of cluster {cluster}: {reason}")))?;
+    let mut declared = declared.clone();
+    let no_service = ServiceContents::default();
+    let state = current.as_ref().unwrap_or(&no_service);
+    for (cluster, check) in &mut declared.checks {
+        let invalid = |reason| Failure::failed(format!("check of cluster {cluster}: {reason}"));
+        let mut validated = client.validate_check(cluster, &check.checker).await.map_err(invalid)?;
+        if let Some(completed) = with_replication(state, cluster, check, validated.supports_readiness) {
+            *check = completed;
+            validated = client.validate_check(cluster, &check.checker).await.map_err(invalid)?;
+        }
         if !validated.supports_readiness {
             supports_readiness = false;
-            let state = current.clone().unwrap_or_default();
-            check_without_readiness(client, &state, (cluster, check))?;
+            check_without_readiness(client, state, (cluster, check))?;
         }
         if validated.stored {
-            stored_checkers.insert(cluster.as_str());
+            stored_checkers.insert(cluster.clone());
         } else {
             for warning in validated.warnings {
                 warn(format!("the new check of {}, cluster {cluster}: {warning}", client.label()));
             }
         }
     }
-    let changes = plan::plan(declared, current.as_ref(), &stored_checkers, supports_readiness, prune);
+    let stored_checkers = stored_checkers.iter().map(String::as_str).collect();
+    let changes = plan::plan(&declared, current.as_ref(), &stored_checkers, supports_readiness, prune);
     Ok((current, changes))
 }
 

@@ -57,6 +57,7 @@ const CHINESE: Record<string, PluginText> = {
   'health-check/MYSQL': {
     summary: '服务器可写，或语句执行成功',
     settings: {
+      replication: ['跟随复制关系', 'follow 还会报告每台服务器从谁复制；首次设置检查时默认启用'],
       user: ['用户名'],
       pwd: ['密码'],
       cmd: ['须执行成功的语句', '留空表示检查是否为主库'],
@@ -74,6 +75,7 @@ const CHINESE: Record<string, PluginText> = {
   'health-check/POSTGRES': {
     summary: '服务器能响应查询',
     settings: {
+      replication: ['跟随复制关系', 'follow 还会报告每台服务器从谁复制；首次设置检查时默认启用'],
       ...TLS,
       user: ['用户名'],
       password: ['密码'],
@@ -87,6 +89,7 @@ const CHINESE: Record<string, PluginText> = {
   'health-check/REDIS': {
     summary: '服务器已加载数据并能执行命令',
     settings: {
+      replication: ['跟随复制关系', 'follow 还会报告每台服务器从谁复制；首次设置检查时默认启用'],
       ...TLS,
       user: ['ACL 用户名', '留空表示默认用户'],
       password: ['密码'],

@@ -29,6 +29,7 @@ function PrimaryNotice({ service }: { service: Schemas['ServiceSummary'] }): JSX
         {isConflict ? primaryText.resolve : primaryText.restore} {isConflict && primaryText.choose}
       </div>
       {isConflict && <CopyField text={serviceCommand('primary', service)} />}
+      {isConflict && primary.isImplied && <div>{primaryText.shards}</div>}
     </Notice>
   );
 }
@@ -60,6 +61,14 @@ export function ServiceNotices({ service }: { service: Schemas['ServiceSummary']
         <Notice tone="warning">
           <strong>{problems.writableReplicas(serviceName)}</strong>
           <div>{primaryText.setWritableReplica}</div>
+        </Notice>
+      )}
+      {service.lacksPrimaryRecord && (
+        <Notice tone="warning">
+          <strong>{problems.unrecordedPrimary(serviceName)}</strong>
+          <div>
+            {primaryText.followReplication} {primaryText.shards}
+          </div>
         </Notice>
       )}
       {!!service.lost && (

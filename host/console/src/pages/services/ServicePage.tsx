@@ -15,6 +15,7 @@ import { CheckTab } from './check/CheckTab';
 import { HistoryTab } from './HistoryTab';
 import { InstancesTab } from './instances/InstancesTab';
 import { KEEP } from './MetadataField';
+import { ReplicationTable } from './ReplicationTable';
 import { ServiceHeading } from './ServiceHeading';
 import { ServiceNotices } from './ServiceNotices';
 import { SettingsTab } from './SettingsTab';
@@ -78,6 +79,7 @@ export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
                 detail.metadata[KEEP] !== 'true' && <Notice tone="warning">{t.expires}</Notice>}
               {tab.id === 'instances' && <ServiceNotices service={detail.service} />}
               <tab.Content id={id} detail={detail} />
+              {tab.id === 'instances' && <ReplicationTable service={detail.service} />}
             </>
           )}
         </Async>

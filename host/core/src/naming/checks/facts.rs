@@ -88,7 +88,12 @@ impl HealthChecks {
             return self.update_mask(subject, None);
         }
         let is_superseded = subject.is_superseded_primary(committed);
-        let rejected_role = if healthy { None } else { subject.rejected_role(&verdict, committed, had_role) };
+        let has_single_primary = self.has_single_primary(subject);
+        let rejected_role = if healthy {
+            None
+        } else {
+            subject.rejected_role(&verdict, committed, had_role, has_single_primary)
+        };
         let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.facts.get_or_insert_default();
 

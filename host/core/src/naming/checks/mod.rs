@@ -29,6 +29,7 @@ mod opinions;
 mod outdated_facts;
 mod parked;
 mod pending;
+mod primary_gaps;
 mod primary_records;
 mod probe;
 mod proposals;
@@ -200,7 +201,7 @@ impl HealthChecks {
     /// Returns the notes for a service's next list.
     pub(super) fn notes(&self, service: &ServiceKey) -> CheckNotes {
         let primary = self.primary_record(service).cloned();
-        CheckNotes::new(self.batches.has_skipped(service), primary)
+        CheckNotes::new(self.batches.has_skipped(service), primary, self.withholds(service))
     }
 
     /// Returns the publications whose check may have changed since the last call.

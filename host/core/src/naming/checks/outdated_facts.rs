@@ -15,7 +15,7 @@ use crate::time::Millis;
 /// Time that a change of facts has to commit. A commit normally takes milliseconds.
 const COMMIT_DEADLINE: Millis = Millis::from_secs(1);
 /// Time without a leader after which the facts of other members' checks are stale. An election is shorter.
-const CUT_OFF_GRACE: Millis = Millis::from_secs(5);
+pub(super) const CUT_OFF_GRACE: Millis = Millis::from_secs(5);
 
 impl HealthChecks {
     /// Records whether this node misses durable writes, because it has no leader or is stale.
@@ -30,6 +30,7 @@ impl HealthChecks {
         if now.since(since) >= CUT_OFF_GRACE {
             self.probes.reset_counts();
             self.deferred.forget_transitions();
+            self.request_surveys(now);
         }
         for id in self.deferred.take_targets() {
             self.probe_now(now, id);

@@ -56,7 +56,7 @@ pub(super) struct PendingVerdicts {
     /// The first ticket of the current step, whose rows have no time yet.
     first_undated: u64,
     in_flight: Vec<u64>,
-    /// The services that need a record of their primary.
+    /// The services whose record of their primary has to be created, converted or removed.
     pub new_primaries: BTreeSet<ServiceKey>,
 }
 

@@ -1,14 +1,14 @@
 //! This member's copies of the [recorded primaries](crate::primary), and their upkeep: it creates the record
 //! of a service, and reports the servers that no probe can report on, because they are absent or unchecked.
 
+use super::primary_gaps::Surveys;
 use super::{HealthChecks, Subject};
-use crate::facts;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
-use crate::listed::PrimaryRules;
+use crate::listed::{Listed, PrimaryRules};
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
-use crate::primary::{ClaimWait, PrimaryRecord, RoleReport, ServerObservation, address_of};
+use crate::primary::{ClaimWait, PrimaryRecord, RoleReport, ServerObservation, StoredRecord, address_of};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,8 +20,10 @@ const RETRY_INTERVAL: Millis = Millis::from_secs(1);
 const ABSENCE_GRACE: Millis = Millis::from_secs(1);
 
 /// A record, and what this member adds to it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct LocalRecord {
+    pub stored: StoredRecord,
+    /// `stored`, in the form that lists and probes read.
     pub record: Arc<PrimaryRecord>,
     /// When this member learnt of each wait. After a restart, they begin again.
     waits: BTreeMap<String, (ClaimWait, Millis)>,
@@ -40,21 +42,22 @@ impl LocalRecord {
 #[derive(Debug, Default)]
 pub(super) struct PrimaryRecords {
     pub by_service: ServiceMap<LocalRecord>,
-    due: BTreeSet<ServiceKey>,
+    pub due: BTreeSet<ServiceKey>,
     /// Those that are reviewed at `retry_at`.
     waiting: BTreeSet<ServiceKey>,
     retry_at: Option<Millis>,
     /// When the doubts end, once this member is fresh again.
     pub doubts_end: Option<Millis>,
+    pub surveys: Surveys,
 }
 
 impl PrimaryRecords {
     pub(super) fn is_due(&self) -> bool {
-        !self.due.is_empty()
+        !self.due.is_empty() || self.surveys.has_released()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        self.retry_at.into_iter().chain(self.doubts_end).min()
+        self.retry_at.into_iter().chain(self.doubts_end).chain(self.surveys.ends_at).min()
     }
 }
 
@@ -75,53 +78,59 @@ impl HealthChecks {
 
     /// Returns the rules for the list of a service that has a record.
     pub(in crate::naming) fn primary_rules(&self, service: &ServiceKey) -> Option<PrimaryRules<'_>> {
-        let local = self.primaries.by_service.get(service)?;
+        let local = self.primaries.by_service.get(service).filter(|local| !local.record.is_dormant())?;
         Some(PrimaryRules::new(&local.record, &local.doubts))
     }
 
-    /// Follows a committed record. The servers that it newly admits or rejects are probed at once, so that
-    /// their health and facts follow it.
+    /// Returns whether the service declares a single primary, or has a record that restricts its list.
+    pub(super) fn has_single_primary(&self, subject: Subject<'_>) -> bool {
+        subject.expects_single_primary()
+            || self.primary_record(subject.service.key).is_some_and(|record| !record.is_dormant())
+    }
+
+    /// Follows a committed record. The servers of which it has concluded something new are probed at once, so
+    /// that their health and facts follow it.
     pub(in crate::naming) fn follow_primary(
         &mut self,
         now: Millis,
         service: ServiceView<'_>,
-        record: Option<PrimaryRecord>,
+        stored: Option<StoredRecord>,
     ) {
         let previous = self.primaries.by_service.remove(service.key);
+        let record = stored.clone().map(|stored| Arc::new(PrimaryRecord::from(stored)));
         // A new record lacks the servers whose first verdict has crossed its creation.
-        let is_new = previous.is_none();
-        let previous = previous.unwrap_or_default();
-        let record = record.map(Arc::new);
-        let admits = |server: &str| record.as_ref().is_some_and(|record| record.admits(server));
+        let pair = previous.as_ref().map(|local| &*local.record).zip(record.as_deref());
         let publications = service.entry.into_iter().flat_map(|entry| entry.sorted());
         let targets = publications.flat_map(|(client, one)| self.targets_of(service.key, client, one));
         let changed = targets.filter(|(instance, _)| {
-            let server = instance.metadata_id();
-            is_new || previous.record.admits(&server) != admits(&server)
+            pair.is_none_or(|(old, new)| needs_probe([old, new], &instance.metadata_id()))
         });
         for id in changed.filter_map(|(_, target)| target).collect::<Vec<_>>() {
             self.probe_now(now, id);
         }
-        let Some(record) = record else { return };
-        let [former, primary] = [&previous.record, &record].map(|one| one.primary().map(|one| &one.server));
+        let Some((stored, record)) = stored.zip(record) else { return };
+        let former = previous.as_ref().and_then(|local| local.record.primary()).map(|one| &one.server);
+        let primary = record.primary().map(|one| &one.server);
         if let Some(former) = former.filter(|former| Some(*former) != primary) {
             tracing::info!(service = %service.key, former, primary, "recorded primary changed");
         }
+        let (waits, absent_since, mut doubts) =
+            previous.map(|local| (local.waits, local.absent_since, local.doubts)).unwrap_or_default();
         let wait_since = |server: &String| {
-            let wait = record.wait_of(server)?;
-            let known = previous.waits.get(server).filter(|(known, _)| *known == wait);
+            let wait = stored.wait_of(server)?;
+            let known = waits.get(server).filter(|(known, _)| *known == wait);
             Some((server.clone(), known.copied().unwrap_or((wait, now))))
         };
         let waits = record.servers().keys().filter_map(wait_since).collect();
-        let mut local = LocalRecord { record, waits, ..previous };
-        local.doubts.retain(|server| local.record.admits(server));
+        doubts.retain(|server| record.admits(server));
+        let local = LocalRecord { stored, record, waits, absent_since, doubts };
         self.primaries.by_service.insert(service.key.clone(), local);
         self.primaries.due.insert(service.key.clone());
     }
 
-    /// Schedules the review of a service whose list has changed, if it declares a single primary.
+    /// Schedules the review of a service whose list has changed, if it has or needs a record.
     pub(in crate::naming) fn follow_list(&mut self, service: ServiceView<'_>) {
-        if declares_single_primary(service) {
+        if records_primary(service) || self.primary_record(service.key).is_some() {
             self.primaries.due.insert(service.key.clone());
         }
     }
@@ -131,12 +140,14 @@ impl HealthChecks {
         if primaries.retry_at.take_if(|at| *at <= now).is_some() {
             primaries.due.append(&mut primaries.waiting);
         }
-        if primaries.doubts_end.take_if(|at| *at <= now).is_some() {
-            for (service, local) in primaries.by_service.iter_mut().filter(|(_, one)| !one.doubts.is_empty())
-            {
-                local.doubts.clear();
-                self.remasked.push(service.clone());
-            }
+        self.gaps_due(now);
+    }
+
+    /// Returns whether the record of a service has to be created, converted or removed.
+    pub(super) fn needs_reconciling(&self, service: ServiceView<'_>) -> bool {
+        match self.primaries.by_service.get(service.key) {
+            Some(local) => matches!(local.stored, StoredRecord::V1(_)) || !records_primary(service),
+            None => records_primary(service),
         }
     }
 
@@ -161,13 +172,12 @@ impl HealthChecks {
     /// Proposes what is up to this member, and returns whether the review must be repeated.
     fn review_primary(&mut self, now: Millis, service: ServiceView<'_>, known: RegistryKnowledge) -> bool {
         let may_propose = known.is_loaded && self.cut_off_since.is_none();
-        let Some(local) = self.primaries.by_service.get_mut(service.key) else {
-            let needs_record = declares_single_primary(service);
-            if needs_record && may_propose {
-                self.pending.new_primaries.insert(service.key.clone());
-            }
-            return needs_record;
-        };
+        self.start_survey(now, service);
+        let mut is_pending = self.needs_reconciling(service);
+        if is_pending && may_propose {
+            self.pending.new_primaries.insert(service.key.clone());
+        }
+        let Some(local) = self.primaries.by_service.get_mut(service.key) else { return is_pending };
         let record = local.record.clone();
         let previously_absent = std::mem::take(&mut local.absent_since);
         if !may_propose {
@@ -176,22 +186,21 @@ impl HealthChecks {
         let snapshot = service.entry.and_then(|entry| entry.snapshot.as_deref());
         let is_persistent = snapshot.is_some_and(|snapshot| !snapshot.ephemeral);
         let mut absent_since = BTreeMap::new();
-        let mut is_pending = false;
+        // One report ends the wait for probes, whichever server it is about.
+        let mut ends_wait = record.awaits_probes() && !lacks_servers(&record, service, "");
         for (server, stored) in record.servers() {
             let listed = snapshot.and_then(|snapshot| snapshot.instances.get_by_id(server));
             // The switch that turns checks off removes none.
             let is_unchecked =
                 listed.is_some_and(|one| one.check.revision().is_none() && self.is_enabled(service.key));
-            // The record must not move to a disabled server before its next probe.
-            let is_newly_disabled = stored.observation.is_enabled
-                && listed.is_some_and(|instance| !Subject { service, instance }.is_enabled());
-            if listed.is_some() && !is_unchecked && !is_newly_disabled {
+            let is_repeated = listed.is_some() && !is_unchecked && std::mem::take(&mut ends_wait);
+            if listed.map_or(stored.is_deregistered, |_| !is_unchecked && !is_repeated) {
                 continue;
             }
             is_pending = true;
             let observation = match (listed, known.absence_expiry) {
                 (Some(instance), _) if self.would_probe(Subject { service, instance }) => {
-                    (!is_unchecked).then_some(ServerObservation { is_enabled: false, ..stored.observation })
+                    is_repeated.then(|| stored.observation.clone())
                 }
                 (None, _) if is_persistent => None,
                 (None, Some(expiry)) if self.ring.owns(&client_of(server)) => {
@@ -199,20 +208,20 @@ impl HealthChecks {
                     absent_since.insert(server.clone(), since);
                     match now.since(since) {
                         absence if absence >= expiry => None,
-                        absence
-                            if absence < ABSENCE_GRACE
-                                || stored.observation == ServerObservation::FAILING =>
-                        {
-                            continue;
-                        }
-                        _ => Some(ServerObservation::FAILING),
+                        absence if absence < ABSENCE_GRACE || stored.observation.is_down() => continue,
+                        _ => Some(ServerObservation::default()),
                     }
                 }
                 _ => continue,
             };
-            let revision = record.revision_of(server);
-            let report =
-                RoleReport { is_unchecked, ..RoleReport::new(server.clone(), revision, observation) };
+            let report = RoleReport {
+                server: server.clone(),
+                revision: record.revision_of(server),
+                observation,
+                is_unchecked,
+                awaits_others: lacks_servers(&record, service, server),
+                ..RoleReport::default()
+            };
             self.pending.report_role(service.key, report);
         }
         if let Some(local) = self.primaries.by_service.get_mut(service.key) {
@@ -231,8 +240,31 @@ impl HealthChecks {
     }
 }
 
-fn declares_single_primary(service: ServiceView<'_>) -> bool {
-    service.metadata.is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
+fn records_primary(service: ServiceView<'_>) -> bool {
+    service.metadata.is_some_and(|stored| stored.records_primary())
+}
+
+/// Returns whether the record has concluded something about a server that its last probe could not know.
+fn needs_probe([old, new]: [&PrimaryRecord; 2], server: &str) -> bool {
+    let Some((before, after)) = old.servers().get(server).zip(new.servers().get(server)) else {
+        return old.admits(server) != new.admits(server);
+    };
+    let is_revised = old.revision_of(server) != new.revision_of(server) || before.role() != after.role();
+    before.is_admitted() != after.is_admitted() || (is_revised && before.observation == after.observation)
+}
+
+/// Returns whether the record is empty, and has no result of the present check for a server other than
+/// `reporter`.
+pub(super) fn lacks_servers(record: &PrimaryRecord, service: ServiceView<'_>, reporter: &str) -> bool {
+    let is_missing = |instance: &Listed| {
+        let server = instance.metadata_id();
+        let known = record.servers().get(&server);
+        server != reporter
+            && known.is_none_or(|known| known.observation.lacks_role() && !instance.check.has_current_pass())
+    };
+    let snapshot = service.entry.and_then(|entry| entry.snapshot.as_ref());
+    let mut listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
+    record.primary().is_none() && listed.any(|one| one.check.revision().is_some() && is_missing(one))
 }
 
 fn client_of(server: &str) -> ClientId {

@@ -5,6 +5,7 @@ use super::pending::{PendingHealth, PendingRow};
 use super::primary_records::passing_with_role;
 use crate::audit::{self, ResourceChange};
 use crate::check_state::{CheckUpdate, Revisions};
+use crate::facts;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
 use crate::naming::MAX_STEP_ITEMS;
@@ -37,7 +38,7 @@ struct Batch {
     updates: Vec<CheckUpdate>,
     /// Edits of overlays.
     edits: BTreeMap<(ServiceKey, MetadataEdit), Vec<EditedInstance>>,
-    /// The services that need a record of their primary, with their passing servers.
+    /// The services whose record of their primary has to be reconciled, with their passing servers.
     new_primaries: BTreeMap<ServiceKey, Vec<String>>,
     /// Reports of servers that pass.
     passing_roles: BTreeMap<ServiceKey, Vec<RoleReport>>,
@@ -101,7 +102,7 @@ impl Batch {
         let is_current =
             |one: &&RoleReport| record.is_some_and(|record| record.revision_of(id) == one.revision);
         if let Some(report) = row.role.as_ref().filter(is_current) {
-            let is_passing = report.observation.is_some_and(|observation| observation.is_passing);
+            let is_passing = report.observation.as_ref().is_some_and(|observation| observation.is_passing);
             let reports = if is_passing { &mut self.passing_roles } else { &mut self.other_roles };
             reports.entry(key.clone()).or_default().push(report.clone());
             has_any = true;
@@ -129,12 +130,12 @@ impl Batch {
         self.edits.entry((service, edit)).or_default().push((id.to_owned(), Some(transition)));
     }
 
-    fn into_writes(self, date: Millis) -> Vec<BackgroundWrite> {
+    fn into_writes(self, date: Millis, is_upgraded: bool) -> Vec<BackgroundWrite> {
         let mut writes = Vec::new();
         let mut write = |command, transitions| writes.push(BackgroundWrite { command, transitions });
-        let primary = |service, op| Command::Primary { service, op, at: date };
+        let primary = |service, op| Command::for_primary(service, op, date, is_upgraded);
         for (service, passing) in self.new_primaries {
-            write(primary(service, PrimaryOp::Start { passing }), Vec::new());
+            write(primary(service, PrimaryOp::Reconcile { passing }), Vec::new());
         }
         // Lists hold back a primary until it is recorded, so its report precedes its facts.
         for (service, reports) in self.passing_roles {
@@ -174,13 +175,21 @@ impl HealthChecks {
     }
 
     /// Returns the writes for the oldest pending results, and the number of their rows.
-    pub(in crate::naming) fn take_verdicts(&mut self, registry: &Registry) -> (Vec<BackgroundWrite>, usize) {
+    pub(in crate::naming) fn take_verdicts(
+        &mut self,
+        registry: &Registry,
+        is_upgraded: bool,
+    ) -> (Vec<BackgroundWrite>, usize) {
         let mut batch = Batch::default();
         while batch.new_primaries.len() < MAX_BATCH_SERVICES
             && let Some(service) = self.pending.new_primaries.pop_first()
         {
-            if self.primary_record(&service).is_none() {
-                let passing = passing_with_role(registry.view(&service));
+            let view = registry.view(&service);
+            // The old command can only create the record that a service declares.
+            let is_declared = view.metadata.is_some_and(|one| facts::declares_single_primary(&one.metadata));
+            let is_possible = is_upgraded || (is_declared && self.primary_record(&service).is_none());
+            if is_possible && self.needs_reconciling(view) {
+                let passing = passing_with_role(view);
                 batch.new_primaries.insert(service, passing);
             }
         }
@@ -192,7 +201,7 @@ impl HealthChecks {
             has_room.then(|| batch.add(registry.view(service), record, id, row))
         });
         let rows = rows + batch.new_primaries.len();
-        (batch.into_writes(self.date), rows)
+        (batch.into_writes(self.date, is_upgraded), rows)
     }
 
     pub(in crate::naming) fn finish_verdicts(&mut self, now: Millis, is_committed: bool) {

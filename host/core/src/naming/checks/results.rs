@@ -88,6 +88,7 @@ impl HealthChecks {
             return self.forget_probes(id);
         }
         self.emit(now, probed, &weighed, decision);
+        self.mark_surveyed(id);
     }
 
     /// Corrects the verdict in `report` by what the plugin cannot know, and finds its weight.

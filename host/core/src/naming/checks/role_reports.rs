@@ -1,18 +1,81 @@
-//! Reports what probes see of the servers of a service with a [recorded primary](crate::primary), and fails
-//! the writable servers that the record does not admit.
+//! Reports what probes see of the servers of a service with a [recorded primary](crate::primary), and
+//! corrects their verdicts by the record.
 
+use super::primary_records::{LocalRecord, lacks_servers};
 use super::{HealthChecks, ResolvedCheck, Subject};
+use crate::facts::{self, REPLICA, ROLE};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
-use crate::primary::{PrimaryClaim, PrimaryRecord, RoleReport, ServerObservation};
+use crate::primary::{REPLICATION_FACTS, RoleReport, ServerObservation, ServerRecord, StoredRecord};
 use crate::roles::{self, Role};
 use crate::time::Millis;
 
-/// Returns the record as it would be after `report`.
-fn after(record: &PrimaryRecord, report: &RoleReport) -> PrimaryRecord {
-    let mut next = record.clone();
-    next.report(report, Millis(0));
-    next
+/// The fact by which a check says that it would pass this writable server as a replica too.
+const REPLICA_PASSES: &str = "replica-passes";
+
+impl LocalRecord {
+    /// Returns a report of `observation` at the present revision.
+    pub(super) fn report_of(&self, subject: Subject<'_>, observation: ServerObservation) -> RoleReport {
+        let server = subject.instance.metadata_id();
+        RoleReport {
+            revision: self.record.revision_of(&server),
+            observation: Some(observation),
+            awaits_others: lacks_servers(&self.record, subject.service, &server),
+            is_declared: subject.expects_single_primary(),
+            is_disabled: !subject.is_enabled(),
+            server,
+            ..RoleReport::default()
+        }
+    }
+
+    /// Corrects a verdict by the record as it will be after that verdict. If that turns out wrong, the list
+    /// still follows the record. Returns whether the verdict sets the health at once.
+    pub(super) fn correct(&self, subject: Subject<'_>, verdict: &mut Verdict) -> bool {
+        let server = subject.instance.metadata_id();
+        if roles::is_lagging(verdict) && self.record.excuses_lag(&server) {
+            verdict.outcome = Outcome::Warning;
+        }
+        if !verdict.outcome.is_pass() || Role::of(verdict) != Some(Role::Primary) {
+            return false;
+        }
+        let observation = ServerObservation::of(verdict, true);
+        let known = self.record.servers().get(&server);
+        let is_known = known.is_some_and(|known| known.observation == observation);
+        let next = (!is_known).then(|| self.stored.after(&self.report_of(subject, observation)));
+        let next = next.as_ref().unwrap_or(&self.record);
+        if next.servers().get(&server).and_then(ServerRecord::role) == Some(Role::Replica) {
+            mark_as_replica(verdict);
+            return false;
+        }
+        if next.is_dormant() || next.awaits_probes() {
+            return false;
+        }
+        if self.record.admits(&server) {
+            // Only a failure in the role of a primary needs `rise` passes.
+            return !subject.is_healthy() && (is_known || !known.is_some_and(ServerRecord::is_writable));
+        }
+        if !next.admits(&server) {
+            let message =
+                "the server accepts writes, but is not the recorded primary; see `muster service primary`";
+            let mut facts = std::mem::take(&mut verdict.facts);
+            facts.retain(|(name, _)| REPLICATION_FACTS.contains(&name.as_str()));
+            *verdict =
+                Verdict { facts, ..Verdict::from_host(Outcome::Failed, roles::SECOND_PRIMARY, message) };
+        }
+        true
+    }
+}
+
+/// Turns the pass of a writable server into the verdict for a replica.
+fn mark_as_replica(verdict: &mut Verdict) {
+    let mut facts = std::mem::take(&mut verdict.facts);
+    facts.iter_mut().filter(|(name, _)| name == ROLE).for_each(|(_, role)| REPLICA.clone_into(role));
+    if facts::value(&facts, REPLICA_PASSES) != Some("true") {
+        let message = "the server accepts writes, but is a replica; to promote it, reset its replication. \
+             Two masters need writable-replica=primary";
+        *verdict = Verdict::from_host(Outcome::Failed, "host.writable-replica", message);
+    }
+    verdict.facts = facts;
 }
 
 impl HealthChecks {
@@ -49,31 +112,6 @@ impl HealthChecks {
         }
     }
 
-    /// Fails a writable server that the record does not admit, and would not after this verdict either.
-    /// Returns whether the verdict sets the health at once, because the record has decided it.
-    pub(super) fn follow_record(record: &PrimaryRecord, subject: Subject<'_>, verdict: &mut Verdict) -> bool {
-        if !verdict.outcome.is_pass() || Role::of(verdict) != Some(Role::Primary) {
-            return false;
-        }
-        let server = subject.instance.metadata_id();
-        let is_enabled = subject.is_enabled();
-        let observation =
-            ServerObservation { role: Some(Role::Primary), is_enabled, ..ServerObservation::PASSING };
-        let is_known = record.servers().get(&server).is_some_and(|known| known.observation == observation);
-        if record.admits(&server) {
-            return is_known && !subject.is_healthy();
-        }
-        let revision = record.revision_of(&server);
-        let report = RoleReport::new(server, revision, Some(observation));
-        // If this turns out wrong, the list still follows the record.
-        if is_known || !after(record, &report).admits(&report.server) {
-            let message =
-                "the server accepts writes, but is not the recorded primary; see `muster service primary`";
-            *verdict = Verdict::from_host(Outcome::Failed, roles::SECOND_PRIMARY, message);
-        }
-        true
-    }
-
     /// Reports the last verdict of a target, unless the record has it. `is_healthy` includes a transition
     /// that is not committed yet.
     pub(super) fn report_role(
@@ -85,19 +123,29 @@ impl HealthChecks {
         is_healthy: bool,
     ) {
         let service = subject.service.key;
-        let Some(local) = self.primaries.by_service.get(service) else { return };
+        let Some(record) = self.primary_record(service).cloned() else { return };
         let Some(revision) = self.probed_revision(id) else { return };
-        let record = local.record.clone();
         let server = subject.instance.metadata_id();
+        let known = record.servers().get(&server);
+        let Some((observation, is_confirmed)) = self.observe(id, known, check, is_healthy) else { return };
+        let Some(local) = self.primaries.by_service.get(service) else { return };
         let has_waited = local.has_waited(now, &server);
-        let known = record.servers().get(&server).map(|known| known.observation);
-        let Some((observation, is_new)) = self.observe(id, known, check, is_healthy) else { return };
-        let observation = ServerObservation { is_enabled: subject.is_enabled(), ..observation };
-        if is_new {
-            self.update_doubts(subject, &record, observation);
+        // Applying a report visits every server, and a pool may have many.
+        let is_news = known.is_none_or(|known| known.observation != observation)
+            || has_waited
+            || record.primary().is_some_and(|primary| primary.server == server)
+            || (record.is_dormant() && subject.expects_single_primary())
+            || matches!(local.stored, StoredRecord::V1(_));
+        if !is_news && self.cut_off_since.is_none() {
+            return;
         }
-        let report = RoleReport { has_waited, ..RoleReport::new(server, revision, Some(observation)) };
-        if (known != Some(observation) || has_waited) && after(&record, &report) != *record {
+        let report =
+            RoleReport { revision, is_confirmed, has_waited, ..local.report_of(subject, observation) };
+        let next = local.stored.after(&report);
+        if is_confirmed {
+            self.update_doubts(now, (id, subject), [&record, &next]);
+        }
+        if is_news && next != *record {
             self.pending.report_role(service, report);
         }
     }
@@ -106,52 +154,28 @@ impl HealthChecks {
     fn observe(
         &mut self,
         id: TargetId,
-        known: Option<ServerObservation>,
+        known: Option<&ServerRecord>,
         check: &ResolvedCheck,
         is_healthy: bool,
     ) -> Option<(ServerObservation, bool)> {
         let probe = self.probes.get_mut(id)?;
         let (_, verdict) = probe.state.last.as_ref()?;
         let state = probe.facts.as_mut()?;
+        // A first probe without a result is reported too, because an empty record waits for all servers.
+        let unknown = ServerObservation { is_stale: true, ..ServerObservation::default() };
+        let before = known.map_or(unknown, |known| known.observation.clone());
         if verdict.outcome == Outcome::Inconclusive {
-            let is_stale = known?.is_stale || state.inconclusive >= check.profile.fall;
-            return Some((ServerObservation { is_stale, ..known? }, false));
+            let is_stale = before.is_stale || (state.inconclusive >= check.profile.fall && !before.is_down());
+            return Some((ServerObservation { is_stale, ..before }, false));
         }
-        let role = Role::of(verdict);
-        let is_silent = role.is_none() && verdict.outcome.is_failure();
+        let is_silent = Role::of(verdict).is_none() && verdict.outcome.is_failure();
         state.silent = if is_silent { state.silent.saturating_add(1) } else { 0 };
         // A standby is unhealthy already, so no threshold keeps one timeout from reporting it as down.
-        let is_standby = known.is_some_and(|known| known.role == Some(Role::Replica) && !known.is_passing);
+        let is_standby = known.and_then(ServerRecord::role) == Some(Role::Replica) && !before.is_passing;
         let is_below_fall = verdict.outcome == Outcome::Failed && state.silent < check.profile.fall;
         if is_silent && (is_healthy || (is_standby && is_below_fall)) {
-            return Some((known?, false));
+            return Some((before, false));
         }
-        let is_passing = is_healthy || roles::is_second_primary(verdict);
-        Some((ServerObservation { role, is_passing, ..ServerObservation::PASSING }, true))
-    }
-
-    /// A member that cannot report what it sees gives no writers to a server that may have lost the record.
-    /// A later pass changes nothing: the others may have recorded a successor that this member cannot reach.
-    fn update_doubts(
-        &mut self,
-        subject: Subject<'_>,
-        record: &PrimaryRecord,
-        observation: ServerObservation,
-    ) {
-        if self.cut_off_since.is_none() {
-            return;
-        }
-        let Some(local) = self.primaries.by_service.get_mut(subject.service.key) else { return };
-        let server = subject.instance.metadata_id();
-        let before = local.doubts.len();
-        let claim = record.servers().get(&server).map(|known| known.claim);
-        if record.admits(&server) {
-            local.doubts.extend((!observation.can_take_writes()).then_some(server));
-        } else if claim == Some(PrimaryClaim::Replica) && observation.is_writable() {
-            local.doubts.extend(record.servers().keys().filter(|other| record.admits(other)).cloned());
-        }
-        if local.doubts.len() != before {
-            self.remasked.push(subject.service.key.clone());
-        }
+        Some((ServerObservation::of(verdict, is_healthy || roles::is_second_primary(verdict)), true))
     }
 }

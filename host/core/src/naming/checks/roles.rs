@@ -13,11 +13,11 @@ const MAX_SEARCHED_INSTANCES: usize = 1_000;
 impl HealthChecks {
     /// Fails a second primary. Returns whether the role in the verdict sets the health at once.
     pub(super) fn weigh_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &mut Verdict) -> bool {
-        let record = self.primary_record(subject.service.key);
+        let record = self.primaries.by_service.get(subject.service.key);
         if record.is_none() && subject.expects_single_primary() {
             Self::await_record(verdict);
         }
-        let is_decided = record.is_some_and(|record| Self::follow_record(record, subject, verdict));
+        let is_decided = record.is_some_and(|record| record.correct(subject, verdict));
         self.checks_here(id) && (self.track_role(id, subject, verdict) || is_decided)
     }
 
@@ -63,17 +63,18 @@ impl Subject<'_> {
         verdict: &'a Verdict,
         published: PublishedFacts<'a>,
         had_role: bool,
+        has_single_primary: bool,
     ) -> Option<&'a str> {
         if roles::is_second_primary(verdict) {
             return Some(PRIMARY);
         }
         let mut current = published.rejected_role_name();
         // The warning about a second primary must end when that server is demoted or stopped.
-        if current == Some(PRIMARY) && self.expects_single_primary() && verdict.outcome.is_failure() {
+        if current == Some(PRIMARY) && has_single_primary && verdict.outcome.is_failure() {
             current = Some(UNKNOWN_ROLE);
         }
         let is_silent = || verdict.outcome.is_failure() && roles::reported(verdict).is_none();
-        let may_be_replaced = || self.expects_single_primary() || (had_role && self.rejects_replicas());
+        let may_be_replaced = || has_single_primary || (had_role && self.rejects_replicas());
         // Other roles stay until the instance is healthy, so that a plugin cannot cause a write per check.
         let known = current.filter(|role| *role != UNKNOWN_ROLE).or(roles::rejected(verdict));
         known.or(current).or_else(|| (is_silent() && may_be_replaced()).then_some(UNKNOWN_ROLE))

@@ -244,7 +244,8 @@ impl HealthChecks {
     /// Returns whether this node probes the target. Every node runs the timers, so that probes stay spread
     /// over the interval after a takeover.
     pub(super) fn checks_here(&self, id: TargetId) -> bool {
-        self.probes.get(id).is_some_and(|probe| self.ring.owns(&probe.client))
-            || self.sole_judge.targets.contains(&id)
+        self.probes.get(id).is_some_and(|probe| {
+            self.ring.owns(&probe.client) || self.primaries.surveys.includes(&probe.service, id)
+        }) || self.sole_judge.targets.contains(&id)
     }
 }

@@ -61,7 +61,7 @@ impl HealthChecks {
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
         let group = check.group_key(client, subject.instance);
-        let due = if subject.expects_single_primary() {
+        let due = if subject.service.metadata.is_some_and(|stored| stored.records_primary()) {
             now
         } else if is_awaited {
             self.earliest_start(now, group)
@@ -117,6 +117,7 @@ impl HealthChecks {
     }
 
     fn drop_target(&mut self, id: TargetId) {
+        self.mark_surveyed(id);
         self.deferred.remove(id);
         self.sole_judge.targets.remove(&id);
         self.unpark(id);

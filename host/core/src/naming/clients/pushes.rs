@@ -192,7 +192,7 @@ impl Naming {
             let instances = snapshot.list_for(&query("")).instances.len();
             self.pushes.throttle(now, service, to.len().saturating_mul(instances));
         }
-        if !self.fitness.serves_list(snapshot.needs_no_durable_data()) {
+        if !self.fitness.serves_list(snapshot.needs_no_durable_data()) || snapshot.is_withheld() {
             return false; // All lists are pushed again when that changes.
         }
         let mut is_sent = true;

@@ -16,7 +16,6 @@ use super::query::{
 };
 use super::snapshot::{ServiceSnapshot, Substitutes};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::facts;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
 use crate::listed::{Health, Listed};
@@ -74,9 +73,7 @@ struct Passes<'a>(BTreeMap<&'a str, ProtocolPasses<'a>>);
 
 impl<'a> Passes<'a> {
     fn new(service: &ServiceSnapshot, instances: impl Iterator<Item = &'a Listed>) -> Self {
-        let stored = service.metadata.as_ref();
-        let has_single_primary =
-            stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata));
+        let has_single_primary = service.has_single_primary();
         let mut all = BTreeMap::<_, ProtocolPasses<'_>>::new();
         for instance in instances {
             let check = &instance.check;

@@ -6,7 +6,6 @@
 use super::query::{ClusterFilter, InstanceQuery, Protection};
 use super::snapshot::{ServiceSnapshot, SiteInstances};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::facts;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
 use crate::listed::{Health, Listed};
@@ -68,8 +67,7 @@ impl ServiceSnapshot {
 
     /// Returns whether its servers have roles. Another site's primary is no replacement.
     pub(in crate::naming) fn has_roles(&self) -> bool {
-        self.metadata.as_ref().is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
-            || self.instances.iter().any(Listed::has_role_facts)
+        self.has_single_primary() || self.instances.iter().any(Listed::has_role_facts)
     }
 
     /// Returns the snapshot that answers `query`: this one, or one of site instances.

@@ -87,6 +87,7 @@ impl PartialEq for Fallback {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct RareNotes {
     skips_batches: bool,
+    is_withheld: bool,
     primary: Option<Arc<PrimaryRecord>>,
     current_imports: InstanceList,
     expiring_imports: InstanceList,
@@ -94,9 +95,13 @@ struct RareNotes {
 }
 
 impl CheckNotes {
-    pub(in crate::naming) fn new(skips_batches: bool, primary: Option<Arc<PrimaryRecord>>) -> Self {
+    pub(in crate::naming) fn new(
+        skips_batches: bool,
+        primary: Option<Arc<PrimaryRecord>>,
+        is_withheld: bool,
+    ) -> Self {
         let rare = (skips_batches || primary.is_some())
-            .then(|| Box::new(RareNotes { skips_batches, primary, ..RareNotes::default() }));
+            .then(|| Box::new(RareNotes { skips_batches, is_withheld, primary, ..RareNotes::default() }));
         Self { substitutes: OnceLock::new(), rare }
     }
 
@@ -163,7 +168,19 @@ impl ServiceSnapshot {
         self.has_ephemeral_instances() && self.primary_record().is_none()
     }
 
-    /// Returns the record of its primary. It gets one as soon as it declares a single primary.
+    /// Returns whether this member must not serve it yet. It has just started, and the primary may have been
+    /// replaced while no member could record that.
+    pub fn is_withheld(&self) -> bool {
+        self.checks.rare.as_ref().is_some_and(|rare| rare.is_withheld)
+    }
+
+    /// Returns whether it declares a single primary, or its check implies one and has seen a replica.
+    pub fn has_single_primary(&self) -> bool {
+        self.metadata.as_ref().is_some_and(|stored| crate::facts::declares_single_primary(&stored.metadata))
+            || self.primary_record().is_some_and(|record| !record.is_dormant())
+    }
+
+    /// Returns the record of its primary. It gets one as soon as it declares or implies a single primary.
     pub fn primary_record(&self) -> Option<&PrimaryRecord> {
         self.checks.rare.as_ref()?.primary.as_deref()
     }

@@ -3,13 +3,16 @@
 use crate::facts;
 use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
-use crate::primary::{PrimaryClaim, PrimaryRecord};
+use crate::primary::{PrimaryRecord, ServerRecord, Standing};
+use crate::roles::Role;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of servers in [`PrimaryStatus::rivals`].
 const MAX_NAMED_RIVALS: usize = 10;
+/// Maximum number of servers in [`PrimaryStatus::servers`].
+const MAX_NAMED_SERVERS: usize = 64;
 
-/// The primary of a service that declares a single one.
+/// The primary of a service that has a single one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PrimaryStatus {
@@ -26,6 +29,41 @@ pub struct PrimaryStatus {
     pub lacks_roles: bool,
     /// The other enabled servers that accept writes, at most ten. Any of them is a conflict.
     pub rivals: Vec<RivalServer>,
+    /// Whether the service does not declare a single primary, and only its check implies one.
+    #[serde(default)]
+    pub is_implied: bool,
+    /// The servers that have been probed, at most 64.
+    #[serde(default)]
+    pub servers: Vec<ServerStatus>,
+}
+
+/// The place of a server in the replication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ServerStatus {
+    /// The server.
+    #[serde(flatten)]
+    pub server: ServerAddress,
+    /// Its relation to the recorded server.
+    pub standing: Standing,
+    /// Null if it does not respond, or its check reports no role.
+    pub role: Option<Role>,
+    /// The address of the server from which it streams, if that is one of the service.
+    pub source: Option<String>,
+    /// Whether it streams, also from a server that is not known.
+    pub is_streaming: bool,
+}
+
+impl ServerStatus {
+    fn new((id, known): (&String, &ServerRecord)) -> Self {
+        Self {
+            server: ServerAddress::from_id(id),
+            standing: known.standing,
+            role: known.role(),
+            source: known.upstream.as_ref().map(|id| ServerAddress::from_id(id).address),
+            is_streaming: known.observation.source.is_some() || known.observation.has_link,
+        }
+    }
 }
 
 /// A server of a service.
@@ -66,6 +104,18 @@ impl ServiceSnapshot {
         self.metadata.as_ref().is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
     }
 
+    /// Returns whether it should have a primary. One that is only implied may be outside a readers' service.
+    fn expects_primary(&self) -> bool {
+        let is_reader = |one: &ServerRecord| one.role() == Some(Role::Replica) && one.observation.is_passing;
+        let has_only_replicas = |record: &PrimaryRecord| {
+            record.primary().is_none()
+                && record.rivals().next().is_none()
+                && record.servers().values().any(is_reader)
+        };
+        self.declares_single_primary()
+            || self.primary_record().is_some_and(|record| !record.is_dormant() && !has_only_replicas(record))
+    }
+
     /// Returns the enabled instances that accept writes, and are not the recorded primary.
     fn rivals(&self) -> Vec<&Listed> {
         let rivals = self.primary_record().into_iter().flat_map(PrimaryRecord::rivals);
@@ -73,10 +123,10 @@ impl ServiceSnapshot {
         listed.filter(|one| one.enabled).collect()
     }
 
-    /// Returns the confirmed primaries, if the service declares that it has one. While another writable
+    /// Returns the confirmed primaries, if the service has a single one. While another writable
     /// server is held back beside a listed primary, both count.
     pub fn primaries(&self) -> Option<Vec<&Listed>> {
-        self.declares_single_primary().then(|| {
+        self.expects_primary().then(|| {
             let mut listed: Vec<_> = self.instances.iter().filter(|one| one.is_primary()).collect();
             let mut held_back = self.rivals();
             held_back.retain(|one| !one.is_primary());
@@ -88,27 +138,34 @@ impl ServiceSnapshot {
         })
     }
 
-    /// Returns the state of its primary, if the service declares that it has one.
+    /// Returns the state of its primary, if the service has a single one.
     pub fn primary_status(&self) -> Option<PrimaryStatus> {
         let record = self.primary_record();
         let recorded = record.and_then(|record| record.primary());
         let rival = |instance: &Listed| {
             let id = instance.metadata_id();
-            let claim = record.and_then(|record| record.servers().get(&id)).map(|known| known.claim);
+            let standing = record.and_then(|record| record.servers().get(&id)).map(|known| known.standing);
             RivalServer {
                 server: ServerAddress::from_id(&id),
                 is_listed: instance.is_primary(),
-                is_promoted: claim == Some(PrimaryClaim::Promoted),
+                is_promoted: standing == Some(Standing::Promoted),
             }
         };
-        self.declares_single_primary().then(|| PrimaryStatus {
+        self.expects_primary().then(|| PrimaryStatus {
             has_record: record.is_some(),
             recorded: recorded.map(|recorded| ServerAddress::from_id(&recorded.server)),
             since: recorded.map(|recorded| recorded.since.0),
             is_working: self.instances.iter().any(Listed::is_primary),
-            lacks_roles: record.is_some_and(|record| !record.has_roles())
+            lacks_roles: record.is_some_and(PrimaryRecord::lacks_roles)
                 && self.instances.iter().any(|one| one.enabled && one.healthy),
             rivals: self.rivals().into_iter().take(MAX_NAMED_RIVALS).map(rival).collect(),
+            is_implied: !self.declares_single_primary(),
+            servers: record
+                .into_iter()
+                .flat_map(PrimaryRecord::servers)
+                .take(MAX_NAMED_SERVERS)
+                .map(ServerStatus::new)
+                .collect(),
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The recorded primary on one node. The cluster simulation has the failovers.
 
 use super::facts::{PRIMARY, REPLICA, listed, node, pairs, role, select};
-use super::roles::{SINGLE_PRIMARY, deregister, primaries, shown};
+use super::roles::{SINGLE_PRIMARY, shown};
 use super::*;
 use crate::listed::Health;
 use Outcome::{Failed, FailedNow, Passed};
@@ -49,13 +49,12 @@ fn health(node: &TestNode, port: u16) -> Health {
 }
 
 #[test]
-fn one_of_several_new_writable_servers_is_recorded_and_the_others_fail() {
+fn several_new_writable_servers_are_a_conflict() {
     let mut node = node(SINGLE_PRIMARY, &[1, 2, 3]);
-    answer(&mut node, 100, &[WRITABLE; 3]);
-    let first = recorded(&node).unwrap();
-    assert_eq!((shown(&node), primaries(&node).len(), status(&node).rivals.len()), (vec![first], 3, 2));
+    answer(&mut node, 6_000, &[WRITABLE; 3]);
+    assert_eq!((shown(&node), recorded(&node), status(&node).rivals.len()), (vec![], None, 3));
     let causes = node.naming.causes(node.now, &web(), 3);
-    assert_eq!(causes.len(), 2);
+    assert_eq!(causes.len(), 3);
     for (instance, cause) in causes {
         assert_eq!((cause.code.as_deref(), role(&node, instance.port)), (Some("host.second-primary"), None));
     }
@@ -93,19 +92,40 @@ fn a_replica_that_does_not_respond_is_unhealthy_and_can_still_be_promoted() {
 }
 
 #[test]
-fn a_promoted_server_that_was_disabled_since_its_last_probe_does_not_take_the_record() {
+fn a_declared_primary_gets_no_writers_while_the_check_cannot_log_in() {
+    let mut node = node(SINGLE_PRIMARY, &[1, 2]);
+    answer(&mut node, 60_000, &[(Outcome::Inconclusive, &[][..]); 2]);
+    assert_eq!(shown(&node), NOTHING);
+    answer(&mut node, 6_000, &[WRITABLE, STANDBY]);
+    assert_eq!(shown(&node), [1]);
+}
+
+#[test]
+fn a_restarted_node_serves_the_list_once_it_has_probed_the_servers() {
     let mut node = pair();
-    answer(&mut node, 6_000, &[WRITABLE, WRITABLE]);
-    node.propose(Command::PatchOverlay {
+    node.step(|naming, now| naming.verify_primaries(now));
+    assert!(node.published[&web()].is_withheld());
+    answer(&mut node, 300, &[WRITABLE, STANDBY]);
+    assert_eq!((node.published[&web()].is_withheld(), shown(&node)), (false, vec![1]));
+}
+
+#[test]
+fn an_implied_record_ends_with_its_check() {
+    let mut node = node(&[], &[1, 2]);
+    let checker =
+        CheckerSettings { kind: "MYSQL".into(), settings: [("replication".into(), "follow".into())].into() };
+    let settings = ClusterSettings { checker, ..ClusterSettings::default() };
+    node.propose(Command::UpdateCluster {
         service: web(),
-        metadata_id: at(2).metadata_id(),
-        enabled: Some(false),
-        weight: None,
-        metadata: None,
+        ephemeral: false,
+        cluster: "DEFAULT".into(),
+        settings,
     });
-    deregister(&mut node, 1);
-    node.run_to(node.now.0 + 100);
-    assert_eq!(recorded(&node), None);
+    answer(&mut node, 10_000, &[(Passed, &[("role", "primary"), ("id", "1")]), STANDBY]);
+    assert_eq!((recorded(&node), listed(&node, 1)), (Some(1), pairs(&[("muster.fact.role", "primary")])));
+    node.set_check("MYSQL", &[]);
+    answer(&mut node, 100, &[WRITABLE, STANDBY]);
+    assert!(!node.rows.0.contains_key(&RowKey::Primary(web())));
 }
 
 #[test]
@@ -159,15 +179,15 @@ fn turning_checks_off_keeps_the_record() {
 }
 
 #[test]
-fn an_absent_ephemeral_primary_yields_to_a_promotion_and_later_to_a_new_address() {
-    for (successor, wait) in [(2, 3_000), (3, 62_000)] {
+fn an_absent_ephemeral_primary_yields_to_a_promotion() {
+    for (successors, wait) in [(&[2][..], 3_000), (&[], 62_000)] {
         let mut node = TestNode::new(NamingOptions { restart_hold: Millis(0), ..NamingOptions::default() });
         let metadata = pairs(SINGLE_PRIMARY);
         let mut stored = ServiceMetadata { ephemeral: true, metadata, ..ServiceMetadata::default() };
         stored.clusters.insert("DEFAULT".into(), ClusterSettings::default());
         node.propose(Command::CreateService { service: web(), metadata: stored });
         let client = |port: u16| ClientId::Connection(port.to_string().into());
-        let answers = [WRITABLE, if successor == 2 { WRITABLE } else { STANDBY }, WRITABLE];
+        let answers = [WRITABLE, if successors.is_empty() { STANDBY } else { WRITABLE }, WRITABLE];
         for port in 1..=3 {
             node.step(|naming, now| naming.register(now, &client(port), &web(), at(port))).unwrap();
             answer(&mut node, 1_000, &[WRITABLE, STANDBY, WRITABLE]);
@@ -179,7 +199,7 @@ fn an_absent_ephemeral_primary_yields_to_a_promotion_and_later_to_a_new_address(
         answer(&mut node, wait - 2_500, &answers);
         assert_eq!(shown(&node), NOTHING);
         answer(&mut node, 2_500, &answers);
-        assert_eq!(shown(&node), [successor]);
+        assert_eq!(shown(&node), successors);
     }
 }
 

@@ -18,11 +18,6 @@ pub(super) fn shown(node: &TestNode) -> Vec<u16> {
     ports
 }
 
-/// Returns the ports that the warnings about primaries count.
-pub(super) fn primaries(node: &TestNode) -> Vec<u16> {
-    node.published[&web()].primaries().unwrap().iter().map(|one| one.port).collect()
-}
-
 /// Returns a node whose check accepts only the primary, at port 1.
 fn pair(metadata: &[(&str, &str)]) -> TestNode {
     with_first_verdicts(node(metadata, &[1, 2]))

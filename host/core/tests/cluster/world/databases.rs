@@ -3,13 +3,14 @@
 //! The other clients are silent here. Probes see the true state of a server, and the writes that follow from
 //! them are lost, delayed and reordered while `has_faulty_writes` is set.
 
+use super::replication::{Ids, Replication};
 use super::writers::Writers;
 use super::{Event, InjectedBug, World};
 use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
-use muster_core::persist::Command;
+use muster_core::persist::{Command, Row, RowKey};
 use muster_core::plugin::{Outcome, Verdict};
-use muster_core::primary::PrimaryOp;
+use muster_core::primary::{PrimaryOp, StoredRecord};
 use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
 use muster_core::{Instance, Millis, ServiceKey};
 use std::cmp::Reverse;
@@ -56,6 +57,10 @@ pub(super) struct Databases {
     /// That of each running member, and its incarnation.
     fitness: BTreeMap<usize, (u64, Fitness)>,
     pub(super) writers: Writers,
+    pub(super) replication: Replication,
+    /// Whether the check lets only `read_only` decide the role.
+    pub(super) has_two_masters: bool,
+    pub(super) has_old_member: bool,
 }
 
 pub(super) fn orders_db() -> ServiceKey {
@@ -69,6 +74,25 @@ fn server_at(port: u16) -> Instance {
 impl World {
     /// Creates the service with a writable server at port 1 and replicas at ports 2 and 3, as the manual does.
     pub(crate) fn start_databases(&mut self, has_single_primary: bool, passes_replicas: bool) {
+        self.create_database_service(has_single_primary, passes_replicas);
+        self.add_first_servers();
+    }
+
+    /// Like [`Self::start_databases`], with a check that follows the replication, and so implies the record.
+    pub(crate) fn start_replication(&mut self, ids: Ids, passes_replicas: bool) {
+        self.prepare_replication(ids, passes_replicas);
+        [2, 3].into_iter().for_each(|port| self.repoint(port, 1));
+        self.add_first_servers();
+    }
+
+    /// Creates that service without servers.
+    pub(crate) fn prepare_replication(&mut self, ids: Ids, passes_replicas: bool) {
+        self.databases.replication.ids = ids;
+        self.databases.has_old_member = self.has_bug(InjectedBug::IgnoresReplication);
+        self.create_database_service(self.databases.has_old_member, passes_replicas);
+    }
+
+    fn create_database_service(&mut self, has_single_primary: bool, passes_replicas: bool) {
         let is_between_members =
             |event: &Event| matches!(event, Event::Packet { .. } | Event::Deadline { .. } | Event::Load(_));
         self.events.retain(|_, event| is_between_members(event));
@@ -77,8 +101,11 @@ impl World {
         self.schedule(0, Event::Database(DatabaseEvent::ReviewFitness));
         self.wait(5_000);
         self.declare_single_primary(has_single_primary && !self.has_bug(InjectedBug::KeepsNoRecord));
-        let checker = CheckerSettings { kind: "DATABASE".into(), ..CheckerSettings::default() };
+        let follows = self.databases.replication.ids != Ids::None;
+        let settings = follows.then(|| ("replication".to_owned(), "follow".to_owned())).into_iter().collect();
+        let checker = CheckerSettings { kind: "MYSQL".into(), settings };
         let settings = ClusterSettings { checker, ..ClusterSettings::default() }.with_hide_failing(true);
+        let settings = if follows { settings.with_default_options() } else { settings };
         let cluster = "DEFAULT".into();
         self.administer(&Command::UpdateCluster {
             service: orders_db(),
@@ -86,6 +113,9 @@ impl World {
             cluster,
             settings,
         });
+    }
+
+    fn add_first_servers(&mut self) {
         for (port, state) in [(1, Server::Writable), (2, Server::ReadOnly), (3, Server::ReadOnly)] {
             self.add_server(port, state);
             self.wait(1_000);
@@ -94,7 +124,7 @@ impl World {
     }
 
     pub(super) fn has_databases(&self) -> bool {
-        !self.databases.servers.is_empty()
+        !self.databases.servers.is_empty() || self.databases.replication.ids != Ids::None
     }
 
     pub(crate) fn declare_single_primary(&mut self, has_single_primary: bool) {
@@ -136,11 +166,30 @@ impl World {
 
     fn record_server(&mut self, port: u16) {
         let op = PrimaryOp::Choose(server_at(port).metadata_id());
-        self.administer(&Command::Primary { service: orders_db(), op, at: self.millis(0) });
+        self.administer(&Command::for_primary(
+            orders_db(),
+            op,
+            self.millis(0),
+            !self.databases.has_old_member,
+        ));
+    }
+
+    pub(crate) fn set_upgraded(&mut self, is_upgraded: bool) {
+        self.databases.has_old_member = !is_upgraded;
+    }
+
+    pub(crate) fn has_old_record(&self) -> bool {
+        let row = self.durable.rows.0.get(&RowKey::Primary(orders_db()));
+        matches!(row, Some(Row::Primary(record)) if matches!(**record, StoredRecord::V1(_)))
+    }
+
+    pub(crate) fn expect_two_masters(&mut self) {
+        self.databases.has_two_masters = true;
     }
 
     pub(crate) fn disturb_writes(&mut self) {
         self.databases.has_faulty_writes = true;
+        self.databases.replication.faults_until = u64::MAX;
     }
 
     pub(crate) fn lose_first_record(&mut self, is_lost: bool) {
@@ -151,6 +200,7 @@ impl World {
         self.trace(format_args!("server {port} is {state:?}"));
         self.observe_writers();
         self.databases.servers.insert(port, state);
+        self.databases.replication.data(port);
         self.observe_writers();
     }
 
@@ -174,6 +224,7 @@ impl World {
     /// Stops a member until [`Self::start_member`].
     pub(crate) fn kill_member(&mut self, node: usize) {
         self.crash(node, 0);
+        self.databases.replication.faults_until = u64::MAX;
         self.events.retain(|_, event| !matches!(event, Event::Restart(restarted) if *restarted == node));
         self.queue.retain(|Reverse((_, id))| self.events.contains_key(id));
     }
@@ -192,11 +243,12 @@ impl World {
     /// Repairs the network, and starts all members.
     pub(crate) fn end_faults(&mut self) {
         self.databases.has_faulty_writes = false;
+        self.databases.replication.faults_until = self.now;
         self.heal();
         (0..self.plan.nodes).for_each(|node| self.start_member(node));
     }
 
-    pub(super) fn verdict_of(&self, state: Server) -> Verdict {
+    pub(super) fn verdict_of(&self, port: u16, state: Server) -> Verdict {
         let (outcome, role) = match state {
             Server::Writable => (Outcome::Passed, Some("primary")),
             Server::ReadOnly if self.databases.passes_replicas => (Outcome::Passed, Some("replica")),
@@ -205,7 +257,11 @@ impl World {
             Server::Frozen => (Outcome::Failed, None),
             Server::Locked => (Outcome::Inconclusive, None),
         };
-        let facts = role.map(|role| ("role".to_owned(), role.to_owned())).into_iter().collect();
+        let mut facts = Vec::from_iter(role.map(|role| ("role", role.to_owned())));
+        if role.is_some() {
+            facts.extend(self.replication_facts(port, state == Server::Writable));
+        }
+        let facts = facts.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         Verdict { facts, ..Verdict::from_host(outcome, "simulated", "") }
     }
 
@@ -220,12 +276,14 @@ impl World {
         let state = if is_unreachable { Server::Frozen } else { self.databases.servers[&port] };
         let delay = if state == Server::Frozen { PROBE_TIMEOUT } else { 1 + self.up_to(40) };
         let incarnation = self.incarnation(node);
-        let event = DatabaseEvent::Probed { node, incarnation, id: job.id, verdict: self.verdict_of(state) };
+        let event =
+            DatabaseEvent::Probed { node, incarnation, id: job.id, verdict: self.verdict_of(port, state) };
         self.schedule(delay, Event::Database(event));
     }
 
     pub(super) fn propose_for_database(&mut self, node: usize, command: &Command) {
-        let is_first_record = matches!(command, Command::Primary { op: PrimaryOp::Start { .. }, .. });
+        let is_first_record =
+            matches!(command, Command::FollowPrimary { op: PrimaryOp::Reconcile { .. }, .. });
         if is_first_record && self.databases.loses_first_record {
             return;
         }
@@ -248,7 +306,7 @@ impl World {
             }
             DatabaseEvent::Probed { .. } => {}
             DatabaseEvent::Commit { node, command } => {
-                let has_first_primary = self.databases.servers[&1] == Server::Writable;
+                let has_first_primary = self.databases.servers.get(&1) == Some(&Server::Writable);
                 if has_first_primary || !self.has_bug(InjectedBug::DropsPromotions) {
                     self.commit(node, &command);
                 }
@@ -259,6 +317,7 @@ impl World {
                     self.record_server(1);
                 }
                 self.observe_writers();
+                self.replicate_data();
                 self.schedule(FITNESS_INTERVAL, Event::Database(DatabaseEvent::ReviewFitness));
             }
         }

@@ -2,6 +2,7 @@
 
 use super::World;
 use super::databases::Server;
+use super::replication::Ids;
 
 const PORTS: u64 = 3;
 /// Number of random changes after the first failover. They take about eight minutes, which outlasts every timer.
@@ -38,6 +39,49 @@ impl World {
         self.wait(30_000);
         self.choose_server(port);
         self.assert_writers_follow(port);
+    }
+
+    /// Fails over as tools do, with the accidents that follow. The members may miss any part of it.
+    pub(crate) fn run_replication(mut self) {
+        let ids = [Ids::OfServers, Ids::OfHistories][self.up_to(1) as usize];
+        let passes_replicas = self.up_to(1) == 0;
+        self.start_replication(ids, passes_replicas);
+        let mut roles = [1, 2, 3];
+        for _ in 0..3 {
+            roles.rotate_left(1 + self.up_to(1) as usize);
+            let former = self.writers_at(0).unwrap()[0];
+            let others = roles.into_iter().filter(|port| *port != former);
+            let [successor, replica] = Vec::from_iter(others)[..] else { unreachable!() };
+            let is_drained = self.up_to(2) == 0;
+            self.enable_server(successor, !is_drained);
+            self.disturb_members();
+            match self.up_to(3) {
+                0 => self.set_server(former, Server::ReadOnly),
+                1 => self.set_server(former, Server::Frozen),
+                2 => self.crash_server(former),
+                // Sentinel demotes it last.
+                _ => {}
+            }
+            self.disturb_members();
+            self.detach(successor);
+            self.disturb_members();
+            self.repoint(replica, successor);
+            self.complete_promotion(successor);
+            self.disturb_members();
+            self.crash_server(former);
+            let state = [Server::ReadOnly, Server::Writable][self.up_to(1) as usize];
+            self.set_server(former, state);
+            self.disturb_members();
+            self.end_faults();
+            self.wait(25_000);
+            self.enable_server(successor, true);
+            self.assert_writers_follow(successor);
+
+            self.set_server(former, Server::ReadOnly);
+            self.repoint(former, successor);
+            self.wait(15_000);
+            assert!(self.readers_at(0).is_none_or(|readers| readers == [1, 2, 3]));
+        }
     }
 
     fn change_a_server(&mut self) {

@@ -61,6 +61,8 @@ invariants! {
     OnePrimary,
     FormerPrimaryStaysOut,
     WritersFollowAPromotion,
+    WritersGetThePromotedData,
+    ReadersGetThePrimarysData,
     NoCopyBesideAWorkingInstance,
     SitesChangeNoState,
 }
@@ -117,9 +119,11 @@ impl Invariant {
             Self::AbsenceRevivesNothing => "reference/members.md: after a long absence",
             Self::ServiceIsDownUntilOneWorks => "reference/instances.md: service states",
             Self::SubscriberHoldsCurrentList => "reference/pushes.md",
-            Self::OnePrimary | Self::FormerPrimaryStaysOut | Self::WritersFollowAPromotion => {
-                "reference/databases.md: the recorded primary"
-            }
+            Self::OnePrimary
+            | Self::FormerPrimaryStaysOut
+            | Self::WritersFollowAPromotion
+            | Self::WritersGetThePromotedData
+            | Self::ReadersGetThePrimarysData => "reference/databases.md: the recorded primary",
             Self::DrainEndsWithItsAddress => "reference/instances.md: drains",
             Self::RecoveryNeedsAPass => "reference/events.md: service.up",
         }

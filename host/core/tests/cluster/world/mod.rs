@@ -11,6 +11,7 @@ mod invariants;
 mod network;
 mod nodes;
 mod providers;
+mod replication;
 mod sites;
 mod subscribers;
 mod targets;
@@ -21,6 +22,7 @@ pub(crate) use absence::Absence;
 pub(crate) use databases::Server;
 pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
+pub(crate) use replication::Ids;
 
 use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList, ReportFailure};
@@ -144,6 +146,8 @@ pub(crate) enum InjectedBug {
     PrefersTheFirstServer,
     /// No result of a probe is stored once the first primary has gone.
     DropsPromotions,
+    /// The record keeps the rules of 0.9.0, which know only roles.
+    IgnoresReplication,
     /// The state of a service is that of an earlier list.
     KeepsAnOldState,
     /// Callers get the copies of another site beside the own instances.

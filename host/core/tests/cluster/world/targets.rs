@@ -18,7 +18,7 @@ const TARGETS: u16 = 8;
 /// own pace.
 #[derive(Default)]
 pub(super) struct RaftModel {
-    rows: MemoryRows,
+    pub(super) rows: MemoryRows,
     log: Vec<Vec<RowChange>>,
     /// Number of entries that each node has applied.
     pub(super) applied: BTreeMap<usize, usize>,
@@ -155,7 +155,7 @@ impl World {
     /// Returns a node's verdict on a target, with the injected faults.
     fn probe_outcome(&mut self, node: usize, job: &ProbeJob, address: &str) -> Outcome {
         if self.has_databases() {
-            return self.verdict_of(self.databases.servers[&job.target.port]).outcome;
+            return self.verdict_of(job.target.port, self.databases.servers[&job.target.port]).outcome;
         }
         let lacks_routes = self.plan.lacks_routes && self.is_fault_period() && node == 0;
         if address.starts_with(FLEET_IP) && !lacks_routes {

@@ -8,8 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum time from the start of a probe until the lists follow it.
 const REPORT_DELAY: u64 = MAX_WRITE_DELAY + 2_000;
-/// The time for which the recorded server may be a replica and still get the writers back.
-const DEMOTION_GRACE: u64 = 60_000;
 /// Time after the last fault within which every member lists the new primary.
 const FOLLOWS_WITHIN: u64 = 30_000;
 
@@ -17,8 +15,6 @@ const FOLLOWS_WITHIN: u64 = 30_000;
 #[derive(Clone, Copy)]
 struct Latest {
     port: u16,
-    /// When it was first listed.
-    since: u64,
     /// The number of log entries that the member had.
     applied: usize,
 }
@@ -28,7 +24,6 @@ pub(super) struct Writers {
     latest: Option<Latest>,
     /// When each server was last listed with all entries applied.
     listed_at: BTreeMap<u16, u64>,
-    writable_at: BTreeMap<u16, u64>,
     read_only_at: BTreeMap<u16, u64>,
     /// The servers that an operator has chosen, and that have yet to be listed.
     pub(super) chosen: BTreeSet<u16>,
@@ -39,43 +34,55 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    /// Returns whether a server may take the writers from `latest`.
-    fn may_succeed(&self, now: u64, port: u16, latest: Latest) -> bool {
+    pub(super) fn latest_port(&self) -> Option<u16> {
+        self.latest.map(|latest| latest.port)
+    }
+
+    /// Returns whether a server may take the writers from another.
+    fn may_succeed(&self, port: u16) -> bool {
         let Some(lost_at) = self.listed_at.get(&port) else { return true };
         let was_replica = self.read_only_at.get(&port).is_some_and(|at| at + REPORT_DELAY >= *lost_at);
-        // A server may have taken the record, and been demoted before any member listed it.
-        let has_abdicated = |(other, writable_at): (&u16, &u64)| {
-            *other != port
-                && writable_at + REPORT_DELAY >= latest.since
-                && writable_at + DEMOTION_GRACE <= now
-                && self.read_only_at.get(other) > Some(writable_at)
-        };
-        was_replica || self.writable_at.iter().any(has_abdicated) || self.chosen.contains(&port)
+        was_replica || self.chosen.contains(&port)
     }
 }
 
 impl World {
-    /// Returns the ports that a writer gets from a member, or `None` if that is not current.
-    pub(crate) fn writers_at(&self, node: usize) -> Option<Vec<u16>> {
+    /// Returns the ports that a client gets from a member, or `None` if that serves no list.
+    fn listed_at(&self, node: usize, selects_primary: bool) -> Option<Vec<u16>> {
         self.fitness_of(node).filter(|fitness| fitness.is_current())?;
-        let snapshot = self.nodes[node].as_ref()?.published.get(&orders_db())?;
+        let snapshot =
+            self.nodes[node].as_ref()?.published.get(&orders_db()).filter(|one| !one.is_withheld())?;
         let found = snapshot.select(&InstanceQuery { enabled_only: true, ..InstanceQuery::default() });
         let listed = found.instances.iter().filter(|one| {
             let is_primary = one.metadata.get("muster.fact.role") == Some("primary");
-            one.is_shown_healthy(found.protected) && (is_primary || !self.databases.passes_replicas)
+            one.is_shown_healthy(found.protected) && (is_primary || !selects_primary)
         });
         Some(listed.map(|one| one.port).collect())
+    }
+
+    pub(crate) fn writers_at(&self, node: usize) -> Option<Vec<u16>> {
+        self.listed_at(node, self.databases.passes_replicas)
+    }
+
+    /// Returns `None` if the check is for writers.
+    pub(crate) fn readers_at(&self, node: usize) -> Option<Vec<u16>> {
+        self.listed_at(node, false).filter(|_| self.databases.passes_replicas)
+    }
+
+    /// Returns the number of servers that the alert of a conflict names.
+    pub(crate) fn conflicts(&self) -> usize {
+        let status =
+            self.nodes.iter().flatten().find_map(|node| node.published.get(&orders_db())?.primary_status());
+        status.map_or(0, |status| status.rivals.len())
     }
 
     /// Records the states of the servers, and judges the list of each member.
     pub(super) fn observe_writers(&mut self) {
         let writers = &mut self.databases.writers;
         for (port, state) in &self.databases.servers {
-            match state {
-                Server::Writable => writers.writable_at.insert(*port, self.now),
-                Server::ReadOnly => writers.read_only_at.insert(*port, self.now),
-                Server::Stopped | Server::Frozen | Server::Locked => None,
-            };
+            if *state == Server::ReadOnly {
+                writers.read_only_at.insert(*port, self.now);
+            }
         }
         for node in 0..self.plan.nodes {
             self.observe_writers_of(node);
@@ -108,21 +115,18 @@ impl World {
         let is_newest = writers.latest.is_none_or(|latest| applied >= latest.applied);
         let ([port], true) = (&ports[..], is_newest) else { return };
         let port = *port;
-        let mut since = now;
+        let is_new = writers.latest_port() != Some(port);
         match writers.latest {
-            Some(latest) if latest.port == port => since = latest.since,
-            Some(latest) => {
-                assert_invariant(
-                    Invariant::FormerPrimaryStaysOut,
-                    writers.may_succeed(now, port, latest),
-                    || format!("node {node} lists {port} again at {now}, after {}", latest.port),
-                );
+            Some(latest) if is_new => {
+                assert_invariant(Invariant::FormerPrimaryStaysOut, writers.may_succeed(port), || {
+                    format!("node {node} lists {port} again at {now}, after {}", latest.port)
+                });
                 writers.chosen.remove(&port);
             }
-            None => {}
+            _ => {}
         }
-        writers.latest = Some(Latest { port, since, applied });
-        if has_applied_all || since == now {
+        writers.latest = Some(Latest { port, applied });
+        if has_applied_all || is_new {
             writers.listed_at.insert(port, now);
         }
     }

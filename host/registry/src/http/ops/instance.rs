@@ -228,7 +228,7 @@ pub(crate) fn try_list<'a>(
         return Ok(None);
     }
     let service = forms::service(call)?;
-    call.app.lists.ensure_current(&service)?;
+    call.app.lists.ensure_callable(&service)?;
     let ListQueryParams { clusters, healthy_only, ip, port, cache_millis } = parse_list_params(call, names)?;
     if let Some(port) = port
         && !call.app.naming.try_subscribe(&call.client(), subscription(call, &service, ip, port, clusters))
@@ -251,6 +251,7 @@ pub(crate) fn try_list<'a>(
 pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<ListResponse<'a>, ApiError> {
     let service = forms::service(call)?;
     ensure_consistency(call, &service).await?;
+    call.app.lists.ensure_verified(&service)?;
     let ListQueryParams { clusters, healthy_only, ip, port, cache_millis } = parse_list_params(call, names)?;
     if let Some(port) = port
         && let Err(error) =
@@ -293,7 +294,7 @@ pub(crate) fn try_hosts(call: &Call<'_>, clusters: &str) -> Result<Option<Bytes>
         return Ok(None);
     }
     let service = forms::service(call)?;
-    call.app.lists.ensure_current(&service)?;
+    call.app.lists.ensure_callable(&service)?;
     Ok(call.app.lists.unfiltered(&service, clusters, false).map(|(hosts, _)| hosts))
 }
 

@@ -9,10 +9,13 @@ pub use muster_api::views::{ServiceName, ServiceSummary};
 use muster_cluster::{Aggregated, MissingMember};
 use muster_core::access::Action;
 use muster_core::events::InstanceOutage;
+use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::health::CheckRules;
 use muster_core::incidents::{Grouping, ServiceSituation, count_causes};
+use muster_core::listed::Health;
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::{HealthSummary, Protection, ServiceSnapshot};
+use muster_core::roles::Role;
 use muster_core::{Metadata, Millis, ServiceKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -67,6 +70,7 @@ pub(crate) fn of(
         subscribers: view.subscribers.of(&snapshot.key),
         checkers: checkers(snapshot, rules),
         passes_writable_replicas: primary.is_some() && passes_writable_replicas(snapshot, rules),
+        lacks_primary_record: lacks_primary_record(snapshot),
         primary,
         lost: outages.iter().filter(|outage| outage.is_lost).count(),
         since: since.map(|since| since.0),
@@ -106,6 +110,19 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
     checks.filter(|check| is_probed(snapshot, check)).map(|check| check.settings.checker.kind).collect()
 }
 
+/// Returns whether a database check of the service sees a replica, and nothing says whether it has one primary.
+fn lacks_primary_record(snapshot: &ServiceSnapshot) -> bool {
+    snapshot.metadata.as_deref().is_some_and(|stored| {
+        stored.metadata.get(KEY_SINGLE_PRIMARY).is_none()
+            && stored.clusters.values().any(|own| own.checker.can_follow_replication())
+            && !stored.records_primary()
+            && snapshot
+                .instances
+                .iter()
+                .any(|one| one.health() == Health::Standby || one.role() == Some(Role::Replica))
+    })
+}
+
 /// Returns whether the bundled `MYSQL` check is used for writers, and passes a replica that accepts writes.
 /// It reports such a server as a replica, so the recorded primary does not keep it from them.
 fn passes_writable_replicas(snapshot: &ServiceSnapshot, rules: &CheckRules) -> bool {
@@ -117,6 +134,7 @@ fn passes_writable_replicas(snapshot: &ServiceSnapshot, rules: &CheckRules) -> b
         let is_for_writers = setting("mode").map_or(setting("cmd").is_none(), |mode| mode == "master");
         checker.kind == "MYSQL"
             && is_for_writers
+            && !checker.follows_replication()
             && matches!(setting("writable-replica"), None | Some("warn"))
     })
 }

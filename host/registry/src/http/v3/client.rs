@@ -36,6 +36,7 @@ async fn register_or_beat(call: &Call<'_>) -> HttpResult {
 async fn list(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     ensure_consistency(call, &service).await?;
+    call.app.lists.ensure_verified(&service)?;
     Ok(hosts_response(ops::hosts(call, &service, forms::cluster(call)).await))
 }
 

@@ -21,7 +21,7 @@ async fn choose(call: &Call<'_>) -> HttpResult {
     call.app.naming.read_barrier().await?;
     let Some(status) = service::existing(call, &key)?.primary_status() else {
         return Err(ApiError::illegal(
-            "the service does not declare a single primary; see `muster service update --single-primary`",
+            "the service has no single primary; see `muster service update --single-primary`",
         ));
     };
     let no_record = || ApiError::illegal("the record of the primary is not created yet; try again");
@@ -30,12 +30,16 @@ async fn choose(call: &Call<'_>) -> HttpResult {
     }
     let chosen = instance::find(call, &key)?;
     let op = PrimaryOp::Choose(chosen.metadata_id());
-    match call.app.naming.propose(Command::Primary { service: key, op, at: call.app.clock.date() }).await? {
+    let naming = &call.app.naming;
+    let command = Command::for_primary(key, op, call.app.clock.date(), naming.is_cluster_upgraded());
+    let outcome =
+        if chosen.enabled { naming.propose(command).await? } else { ChoosePrimaryOutcome::Conflict };
+    match outcome {
         ChoosePrimaryOutcome::Done => Ok(reply::data_ok()),
         ChoosePrimaryOutcome::Missing => Err(no_record()),
         ChoosePrimaryOutcome::Conflict => Err(ApiError::illegal(format!(
-            "cannot record {} as the primary: it is disabled, or its check has not seen it accept writes. \
-             Promote and enable it first",
+            "cannot record {} as the primary: it is disabled, is a replica, or its check has not seen it \
+             accept writes. Promote and enable it first",
             format_address(&chosen.ip, chosen.port)
         ))),
     }

@@ -22,6 +22,7 @@ pub(crate) fn of_service(service: &ServiceSummary, since: impl Fn() -> Option<Mi
         of_failures(service).map(dated),
         primaries::of_primary(service),
         primaries::of_writable_replicas(service),
+        primaries::of_missing_record(service),
         of_batches(service),
         of_unverified(service),
     ];

@@ -1,4 +1,4 @@
-//! Problems of the services that declare a single primary.
+//! Problems of the services that have a primary.
 
 use super::service_text::{arguments, service_problem};
 use crate::survey::problem::Problem;
@@ -20,9 +20,13 @@ pub(super) fn of_primary(service: &ServiceSummary) -> Option<Problem> {
             "has a conflict of primaries: {record}; {others} that accept writes: {}",
             rivals.join(", ")
         );
-        let advice = format!(
+        let mut advice = format!(
             "demote, stop or disable all but the right one, and record that with `{command} HOST:PORT`"
         );
+        if status.is_implied {
+            let service = arguments(service);
+            advice += &format!("; for shards, run `muster service update {service} --single-primary=false`");
+        }
         return Some(service_problem(service, Code::ServiceMultiplePrimaries, &state, &advice));
     }
     (service.health.primaries == Some(0)).then(|| {
@@ -51,13 +55,26 @@ fn record_text(status: &PrimaryStatus) -> String {
     }
 }
 
+/// Returns the problem of a service whose check sees a replica, and would pass a former primary that returns.
+pub(super) fn of_missing_record(service: &ServiceSummary) -> Option<Problem> {
+    service.lacks_primary_record.then(|| {
+        let state = "has replicas, but no recorded primary, so a former primary that returns gets calls";
+        let arguments = arguments(service);
+        let advice = format!(
+            "repeat `muster service check {arguments} …` with replication=follow; for shards, run \
+             `muster service update {arguments} --single-primary=false`"
+        );
+        service_problem(service, Code::ServiceUnrecordedPrimary, state, &advice)
+    })
+}
+
 /// Returns the problem of a service whose `MYSQL` check gives the writers to a replica that accepts writes.
 pub(super) fn of_writable_replicas(service: &ServiceSummary) -> Option<Problem> {
     service.passes_writable_replicas.then(|| {
         let state = "has a single primary, but its MYSQL check also passes a replica that accepts writes";
         let advice = format!(
-            "repeat `muster service check {} MYSQL …` with writable-replica=replica, or with \
-             writable-replica=primary for two masters; see \"Check a database\" in the manual",
+            "repeat `muster service check {} MYSQL …` with replication=follow, and for two masters also \
+             writable-replica=primary; see \"Check a database\" in the manual",
             arguments(service)
         );
         service_problem(service, Code::ServiceWritableReplicas, state, &advice)

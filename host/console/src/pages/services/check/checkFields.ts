@@ -53,6 +53,17 @@ export function defaultOptions(check: EffectiveCheck): Fields {
   return isFirst ? { [READINESS]: HOLD_BACK, [HIDE_FAILING]: 'true' } : {};
 }
 
+const DATABASE_TYPES = ['MYSQL', 'POSTGRES', 'REDIS'];
+
+/** Returns the settings with which a type starts. The first database check of a service follows the replication. */
+export function defaultSettings(check: EffectiveCheck, type: string): Values {
+  if (check.kind !== 'cluster' || !DATABASE_TYPES.includes(type)) return {};
+  const stored = [check.cluster, ...check.detail.clusters].find(
+    ({ source, healthChecker }) => source.kind === 'api' && DATABASE_TYPES.includes(healthChecker.type),
+  );
+  return filled({ replication: stored ? (storedValues(stored.healthChecker).replication ?? '') : 'follow' });
+}
+
 export function holdsBack(readiness: string | undefined): boolean {
   return readiness === 'true' || readiness === HOLD_BACK;
 }

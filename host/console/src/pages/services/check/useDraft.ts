@@ -1,7 +1,16 @@
 import { useState } from 'preact/hooks';
 import { formatMetadata } from '../metadata';
 import { type Fields, metadataOf } from '../useSettingsForm';
-import { BATCHES, checkerField, checkerOf, defaultOptions, HIDE_FAILING, READINESS, storedFields } from './checkFields';
+import {
+  BATCHES,
+  checkerField,
+  checkerOf,
+  defaultOptions,
+  defaultSettings,
+  HIDE_FAILING,
+  READINESS,
+  storedFields,
+} from './checkFields';
 import { filled, storedValues, type Values } from './checkTypes';
 import type { EffectiveCheck } from './effectiveCheck';
 import { TIMING } from './TimingFields';
@@ -47,7 +56,7 @@ export function useDraft(check: EffectiveCheck): Draft {
   // A look at another type must not lose what was typed.
   const [settingsByType, setSettingsByType] = useState({ [type]: storedValues(stored) });
   const [fields, setFields] = useState({ ...defaultOptions(check), ...initial });
-  const settings = settingsByType[type] ?? {};
+  const settings = settingsByType[type] ?? defaultSettings(check, type);
   return {
     type,
     setType,
