@@ -33,6 +33,7 @@ pub mod name_rules;
 pub mod named_check;
 pub mod naming;
 pub mod network;
+mod own_verdicts;
 pub mod persist;
 pub mod plugin;
 pub mod plugin_failure;

@@ -39,7 +39,8 @@ impl HealthCheck for Tcp {
         {
             return Ok(error.verdict("tcp"));
         }
-        let (request, expected) = (settings.text("send"), settings.text("expect"));
+        let request = settings.text("send");
+        let expected = settings.text("expect");
         if target.port == mysql::PORT && tls.is_none() && request.is_empty() && expected.is_empty() {
             let _ = mysql::finish_handshake(&mut connection); // only the open port decides
         }

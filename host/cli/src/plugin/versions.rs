@@ -266,7 +266,8 @@ async fn wait_for_rollout(
             }
             Some(State::Quarantined) if !is_supervised => {
                 return Err(Failure::failed(format!(
-                    "this version of {name} is active, but in quarantine; `muster plugin status {name}` says why"
+                    "this version of {name} is active, but in quarantine; \
+                     `muster plugin status {name}` says why"
                 )));
             }
             Some(State::Active) if !is_supervised => {

@@ -7,7 +7,7 @@
 mod fact_mask;
 mod health;
 mod inputs;
-mod own_verdicts;
+mod own_health;
 mod primary;
 mod render;
 mod status;
@@ -17,7 +17,7 @@ mod tests;
 pub(crate) use fact_mask::{FactMask, FactMasks};
 pub use health::Health;
 pub use inputs::FactAge;
-pub(crate) use own_verdicts::{OwnHealth, OwnVerdicts};
+pub(crate) use own_health::OwnHealth;
 pub(crate) use primary::PrimaryRules;
 pub(crate) use status::Corrections;
 pub use status::Status;

@@ -3,6 +3,7 @@
 //! Each change names the value that it replaces, so it can never undo a later write of an operator. The
 //! member that learns of the end of an override or a drain writes it. Only the leader removes expired rows.
 
+use super::overrides::{OverlayKey, operator_part};
 use super::writes::{BackgroundWrite, GroupRole};
 use super::{Naming, OverrideField};
 use crate::ids::ServiceKey;
@@ -20,9 +21,6 @@ const MIN_BATCH_ROWS: usize = MAX_BATCH_ROWS / 2;
 const BYTES_PER_ROW: usize = 512;
 /// The number of rows that a service counts as, since it may have scripts.
 const ROWS_PER_SERVICE: usize = 16;
-
-/// An overlay: its service, and its `ip:port:cluster`.
-pub(super) type OverlayKey = (ServiceKey, String);
 
 /// The rows that may need a clean-up.
 #[derive(Debug, Default)]
@@ -62,7 +60,7 @@ impl Naming {
         let expiry = self.options.metadata_expiry;
         let is_urgent = |row: &RowKey, since: Millis| match row {
             RowKey::Overlay(service, id) if now.since(since) < expiry + expiry => {
-                self.stored_overlay(service, id).and_then(super::overrides::operator_part).is_some()
+                self.stored_overlay(service, id).and_then(operator_part).is_some()
             }
             _ => true,
         };

@@ -6,7 +6,6 @@ use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::naming::lists::snapshot::ServiceSnapshot;
-use crate::naming::writes::WriteKind;
 use crate::persist::Labels;
 use crate::plugin::{PluginKind, Target};
 use crate::rollout::DesiredPlugin;
@@ -127,4 +126,26 @@ pub enum Effect {
     Switches(Arc<Switches>),
     /// The cluster's desired state of a plugin changed.
     Plugin(PluginKind, String, Box<DesiredPlugin>),
+}
+
+/// A kind of background write. Each has a batch of its own in flight, so verdicts never wait for a clean-up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WriteKind {
+    /// The results of health checks.
+    Verdict,
+    /// The end of overrides and drains, and the removal of expired rows.
+    CleanUp,
+}
+
+impl WriteKind {
+    /// All kinds, the most urgent first.
+    pub const ALL: [Self; 2] = [Self::Verdict, Self::CleanUp];
+
+    /// Returns its name in metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Verdict => "verdict",
+            Self::CleanUp => "clean-up",
+        }
+    }
 }

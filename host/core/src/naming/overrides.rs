@@ -1,12 +1,14 @@
 //! Operators' overrides: the part of an overlay that health checks did not write.
 
 use super::Naming;
-use super::clean_up::OverlayKey;
 use crate::hash::HashMap;
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay, is_check_result_key};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// An overlay: its service, and its `ip:port:cluster`.
+pub(super) type OverlayKey = (ServiceKey, String);
 
 /// An instance as its client registered it, and the values that operators set instead.
 #[derive(Clone, Debug, PartialEq)]

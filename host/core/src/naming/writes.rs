@@ -4,35 +4,13 @@
 //! flight, and the commands are built from the state at that moment. So repeats collapse, outdated results
 //! vanish, and a slow disk cannot grow a backlog beyond the size of the registry.
 
-use super::{Effect, Naming};
+use super::{Effect, Naming, WriteKind};
 use crate::audit::ResourceChange;
 use crate::persist::Command;
 use crate::time::Millis;
 
 /// The age of a waiting verdict from which a member reports a backlog.
 pub const VERDICT_BACKLOG: Millis = Millis::from_secs(15);
-
-/// A kind of background write. Each has a batch of its own in flight, so verdicts never wait for a clean-up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum WriteKind {
-    /// The results of health checks.
-    Verdict,
-    /// The end of overrides and drains, and the removal of expired rows.
-    CleanUp,
-}
-
-impl WriteKind {
-    /// All kinds, the most urgent first.
-    pub const ALL: [Self; 2] = [Self::Verdict, Self::CleanUp];
-
-    /// Returns its name in metrics.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Verdict => "verdict",
-            Self::CleanUp => "clean-up",
-        }
-    }
-}
 
 /// A durable write of the naming state.
 #[derive(Clone, Debug)]

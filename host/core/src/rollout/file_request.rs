@@ -38,7 +38,8 @@ impl DesiredPlugin {
         latest.next().or(self.active.as_ref()).map(PluginDigests::id)
     }
 
-    /// Returns the versions that a file from before a start must be higher than: the active one and the candidate.
+    /// Returns the versions that a file from before a start must be higher than: the active one and
+    /// the candidate.
     pub fn deployed_versions(&self) -> Vec<VersionId> {
         self.in_use().map(PluginDigests::id).collect()
     }

@@ -6,8 +6,9 @@
 
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::listed::{OwnHealth, OwnVerdicts};
+use crate::listed::OwnHealth;
 use crate::naming::{ProbeReport, TargetId};
+use crate::own_verdicts::OwnVerdicts;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;
 use crate::time::Millis;
@@ -115,7 +116,8 @@ impl HealthChecks {
         let is_passing = verdict.outcome.is_pass() && health == Some(true) && !has_roles;
         let health = health.filter(|healthy| !has_roles && *healthy != subject.is_healthy());
         let stamp = self.failure_stamp(id, subject, check).cloned();
-        let (service, instance) = (subject.service.key, subject.instance.metadata_id());
+        let service = subject.service.key;
+        let instance = subject.instance.metadata_id();
         if self.is_alone() && !has_roles && is_healthy != previous.unwrap_or_else(|| subject.is_healthy()) {
             let Verdict { code, message, .. } = verdict;
             tracing::info!(

@@ -112,8 +112,10 @@ impl Batch {
     }
 
     fn add_transition(&mut self, service: &ServiceKey, id: &str, health: &PendingHealth) {
-        let (service, address) = (service.clone(), address_of(id).to_owned());
-        let (healthy, stamp) = (health.healthy, health.stamp.as_deref());
+        let service = service.clone();
+        let address = address_of(id).to_owned();
+        let healthy = health.healthy;
+        let stamp = health.stamp.as_deref();
         let transition = audit::health_transition(&service, &address, healthy, &health.reason);
         if !health.is_ephemeral {
             let failed = stamp.map(Revisions::parse).unwrap_or_default();

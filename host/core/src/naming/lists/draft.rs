@@ -5,7 +5,8 @@
 
 use crate::instance::{Instance, Overlay};
 use crate::instance_list::InstanceList;
-use crate::listed::{Corrections, FactMasks, Listed, OwnVerdicts, PrimaryRules};
+use crate::listed::{Corrections, FactMasks, Listed, PrimaryRules};
+use crate::own_verdicts::OwnVerdicts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::naming::Naming;
-use crate::naming::clean_up::OverlayKey;
+use crate::naming::overrides::OverlayKey;
 use crate::naming::overrides::operator_part;
 use std::sync::Arc;
 

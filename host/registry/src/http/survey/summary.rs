@@ -110,7 +110,8 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
     checks.filter(|check| is_probed(snapshot, check)).map(|check| check.settings.checker.kind).collect()
 }
 
-/// Returns whether a database check of the service sees a replica, and nothing says whether it has one primary.
+/// Returns whether a database check of the service sees a replica, and nothing says whether it has one
+/// primary.
 fn lacks_primary_record(snapshot: &ServiceSnapshot) -> bool {
     snapshot.metadata.as_deref().is_some_and(|stored| {
         stored.metadata.get(KEY_SINGLE_PRIMARY).is_none()

@@ -1,48 +1,13 @@
-//! The health that a member without a connection to the majority has found by its own probes.
-//! It applies only to that member's lists.
+//! Decides which verdicts of a member without a connection to the majority apply to its lists.
 
-use super::{Health, Listed};
-use crate::check_state::Revisions;
-use crate::instance::{CHECK_FAILED, Instance, KEY_CHECKED, KEY_FAILED_BINDING, Overlay, VERDICT_KEYS};
 use crate::instance_list::InstanceList;
-use arcstr::ArcStr;
+use crate::listed::{Health, Listed, OwnHealth};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A health that differs from the committed one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum OwnHealth {
-    Passing,
-    Failing {
-        /// The revision of the check, if this failure may hide the instance.
-        stamp: Option<ArcStr>,
-        /// Whether the instance has not answered, which may lie in this member's network.
-        is_silent: bool,
-    },
-}
 
 static PASSING: OwnHealth = OwnHealth::Passing;
 
-impl OwnHealth {
-    /// Changes an instance and its overlay as the commit of this health would.
-    pub(super) fn apply(&self, instance: &mut Instance, overlay: &mut Overlay) {
-        let stamp = match self {
-            Self::Passing => None,
-            Self::Failing { stamp, .. } => stamp.as_deref(),
-        };
-        instance.check =
-            instance.check.with(|all| all.failed = stamp.map(Revisions::parse).unwrap_or_default());
-        if !instance.ephemeral {
-            instance.healthy = *self == Self::Passing;
-            return;
-        }
-        let failure = (*self != Self::Passing).then_some((KEY_CHECKED, CHECK_FAILED));
-        let others = overlay.metadata.iter().filter(|(key, _)| !VERDICT_KEYS.contains(key));
-        overlay.metadata =
-            others.chain(failure).chain(stamp.map(|stamp| (KEY_FAILED_BINDING, stamp))).collect();
-    }
-}
-
-/// The verdicts about the instances of one service, by [`Instance::metadata_id`].
+/// The verdicts about the instances of one service, by
+/// [`Instance::metadata_id`](crate::Instance::metadata_id).
 #[derive(Debug, Default)]
 pub(crate) struct OwnVerdicts {
     /// The instances that are healthy here, and have passed their latest probe.
