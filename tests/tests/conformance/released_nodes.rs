@@ -108,6 +108,11 @@ impl Servers {
 
     /// Asserts that writers get only the promoted server, until each of `servers` has been probed twice more.
     fn assert_writers_stay(&self, node: &Node, servers: &[&HttpTarget]) {
+        // After a start, the node refuses the list until it has probed the servers.
+        eventually(DEADLINE, || {
+            let reply = node.get(format!("/nacos/v1/ns/instance/list?serviceName={DATABASE}"));
+            ensure(reply.status != 503, || reply.body.clone())
+        });
         let before: Vec<_> = servers.iter().map(|server| server.requests().len()).collect();
         eventually(DEADLINE, || {
             assert_eq!(listed_hosts(node, DATABASE), [self.healthy(2)]);

@@ -94,7 +94,7 @@ async fn export_has_one_line_per_row() {
     assert_eq!(ids, ["10.0.0.1:3306", "10.0.0.2:3306", "127.0.0.9:1", "127.0.0.9:3306"]);
     assert_eq!(of_kind("instance")[1]["value"]["weight"].to_string(), (0.1 + 0.2).to_string());
     let overlays: Vec<&Value> = of_kind("overlay").iter().map(|line| &line["id"]).collect();
-    assert_eq!(overlays, ["10.0.0.1:3306:DEFAULT", "10.0.0.2:3306:EAST"]);
+    assert_eq!(overlays, ["10.0.0.1:3306:DEFAULT", "10.0.0.2:3306:EAST", "127.0.0.9:9:DEFAULT"]);
     assert_eq!(fields(of_kind("config")[0]), "dataId group kind namespace value");
     assert_eq!(fields(of_kind("config-text")[0]), "dataId group id kind namespace value");
     assert_eq!(fields(of_kind("past-text")[0]), "id kind value");
@@ -120,7 +120,7 @@ async fn export_has_one_line_per_row() {
         "primary",
     ];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 37 + 17);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 17);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }

@@ -179,7 +179,7 @@ fn what_a_member_reports_is_a_problem_with_advice() {
         (json!({"writesPossible": without_leader()}), &["-> other members accept writes"]),
         (
             json!({"writesPossible": {"ok": false, "reason": "other words", "cause": {"code": "disk-full"}}}),
-            &["other words -> free space on the disk"],
+            &["other words -> free or add space on the disk"],
         ),
         (json!({"writesPossible": no}), &["through 127.0.0.3:8848: because -> check the logs"]),
         (
