@@ -263,9 +263,13 @@ impl PrimaryRecord {
             if observation.is_down() {
                 observation.id.clone_from(&known.observation.id);
             }
+            let is_replaced = self.has_ids && known.is_replaced_in(&observation);
             if (&known.observation, known.is_deregistered) != (&observation, is_deregistered) {
                 (known.observation, known.is_deregistered) = (observation, is_deregistered);
                 self.revise(server);
+            }
+            if is_replaced {
+                self.set_standing(server, Standing::Outsider);
             }
         }
     }

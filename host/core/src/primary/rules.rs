@@ -25,7 +25,7 @@ impl PrimaryRecord {
         // Only a readers' check passes a replica. That service need not contain the primary.
         if self
             .recorded()
-            .is_some_and(|one| is_replica(one) && one.observation.is_passing && self.has_outside_source(one))
+            .is_some_and(|one| is_replica(one) && one.observation.is_passing && one.streams_from_outside())
         {
             self.primary = None;
             self.exclude(|_| true);
@@ -67,6 +67,7 @@ impl PrimaryRecord {
         for (server, known) in &mut self.servers {
             let source = known.observation.source.as_ref();
             known.upstream = source.and_then(|id| by_id.get(id)?.clone()).filter(|other| other != server);
+            known.has_outside_source = source.map_or(known.has_outside_source, |id| !by_id.contains_key(id));
             if known.upstream.is_some() && known.upstream != known.last_upstream {
                 let had_upstream =
                     std::mem::replace(&mut known.last_upstream, known.upstream.clone()).is_some();
@@ -79,17 +80,16 @@ impl PrimaryRecord {
         }
     }
 
-    fn has_outside_source(&self, known: &ServerRecord) -> bool {
-        let source = &known.observation.source;
-        source.is_some() && self.servers.values().all(|other| other.observation.id != *source)
-    }
-
     /// Returns the primary from which a server streams, also indirectly, or else the last replica on the way.
     fn origin(&self, known: &ServerRecord) -> Option<Server<'_>> {
-        let upstream = |one: &ServerRecord| self.servers.get_key_value(one.upstream.as_ref()?);
-        std::iter::successors(upstream(known), |(_, one)| upstream(one))
-            .take(MAX_HOPS)
+        self.sources(known)
             .find(|(_, one)| one.standing == Recorded || one.is_writable() || one.upstream.is_none())
+    }
+
+    /// Returns the source of a server, the source of that one, and so on.
+    fn sources(&self, known: &ServerRecord) -> impl Iterator<Item = Server<'_>> {
+        let upstream = |one: &ServerRecord| self.servers.get_key_value(one.upstream.as_ref()?);
+        std::iter::successors(upstream(known), move |(_, one)| upstream(one)).take(MAX_HOPS)
     }
 
     fn streams_from(&self, known: &ServerRecord, server: &str) -> bool {
@@ -99,17 +99,26 @@ impl PrimaryRecord {
     /// Returns whether the check of a replica knows only its role.
     fn is_blind(&self, known: &ServerRecord) -> bool {
         let seen = &known.observation;
-        is_replica(known) && seen.id.is_none() && seen.source.is_none() && (seen.has_link || !self.has_ids)
+        let may_stream = seen.has_link == Some(true) || !self.has_ids;
+        is_replica(known) && seen.id.is_none() && seen.source.is_none() && may_stream
     }
 
     /// Returns whether every known hop from a follower to the recorded server has a link.
     fn has_link(&self, known: &ServerRecord) -> bool {
-        let has_unknown_source = |one: &ServerRecord| {
-            self.is_blind(one)
-                || (is_replica(one) && one.observation.source.is_some() && one.upstream.is_none())
-        };
-        has_unknown_source(known)
-            || self.origin(known).is_some_and(|(_, one)| one.standing == Recorded || has_unknown_source(one))
+        for one in std::iter::once(known).chain(self.sources(known).map(|(_, one)| one)) {
+            if one.standing == Recorded || self.is_blind(one) {
+                return true;
+            }
+            if !is_replica(one) || one.observation.source.is_none() || one.observation.has_link == Some(false)
+            {
+                return false;
+            }
+            if one.upstream.is_none() {
+                // A source outside the service may be a former primary that was deregistered.
+                return !(self.has_ids && one.has_outside_source);
+            }
+        }
+        false
     }
 
     fn next_standing(&self, known: &ServerRecord) -> Standing {
@@ -216,9 +225,11 @@ impl PrimaryRecord {
         }
         let mut rivals = self.rivals();
         let only = rivals.next().filter(|(_, known)| known.is_candidate() && rivals.next().is_none())?;
-        let mut streaming =
-            self.servers.values().filter(|one| is_replica(one) && one.observation.source.is_some());
-        streaming.all(|one| self.streams_from(one, only.0)).then_some(only)
+        let has_other_source = |one: &ServerRecord| match one.observation.source {
+            Some(_) => is_replica(one) && !self.streams_from(one, only.0),
+            None => one.has_outside_source && !one.is_writable(),
+        };
+        (!self.servers.values().any(has_other_source)).then_some(only)
     }
 
     /// Moves the record. Only the servers that stream from the successor are its followers.

@@ -43,9 +43,9 @@ pub struct ServerObservation {
     /// The `id` of the server from which it streams.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Whether it streams, even if its check cannot see from where.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub has_link: bool,
+    /// Whether it receives and applies the writes of a source, even if its check cannot see which.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_link: Option<bool>,
     /// Whether it accepts writes, but is set up to replicate. That is no promotion.
     #[serde(skip_serializing_if = "Not::not")]
     pub has_channel: bool,
@@ -68,7 +68,7 @@ impl ServerObservation {
             is_stale: false,
             id: id.map(str::to_owned),
             source: source.map(str::to_owned),
-            has_link: link == Some("up"),
+            has_link: link.map(|link| link == "up"),
             has_channel,
             is_peer: topology == Some("multi-primary"),
         }
@@ -96,6 +96,8 @@ pub struct ServerRecord {
     pub upstream: Option<String>,
     /// The latest `upstream` that it has had.
     pub(super) last_upstream: Option<String>,
+    /// Whether its latest source, also one that it has lost, is no server of the service.
+    pub(super) has_outside_source: bool,
     /// Whether it has left its source as a follower, within the [window](super::PROMOTION_WINDOW).
     pub(super) has_changed_over: bool,
     /// Whether it is a follower that had a link when the recorded server last worked.
@@ -115,6 +117,7 @@ impl ServerRecord {
             observation,
             upstream: None,
             last_upstream: None,
+            has_outside_source: false,
             has_changed_over: false,
             is_reader: false,
             is_deregistered: false,
@@ -142,6 +145,21 @@ impl ServerRecord {
     /// Returns whether it gets writers while it can take them.
     pub const fn is_admitted(&self) -> bool {
         matches!(self.standing, Standing::Recorded | Standing::Inherited)
+    }
+
+    /// Returns whether it streams from a server outside the service.
+    pub(super) const fn streams_from_outside(&self) -> bool {
+        self.has_outside_source && self.observation.source.is_some()
+    }
+
+    /// Returns whether `next` shows a follower that may have other data, such as one that was reinstalled:
+    /// it has a new id, or returns writable from an outage that the primary did not share.
+    pub(super) fn is_replaced_in(&self, next: &ServerObservation) -> bool {
+        let has_new_id =
+            self.observation.id.as_ref().zip(next.id.as_ref()).is_some_and(|(old, new)| old != new);
+        let was_absent = self.observation.is_down() && !self.is_reader;
+        let is_detached = next.role == Some(Role::Primary) && !next.has_channel;
+        self.standing == Standing::Follower && (has_new_id || (was_absent && is_detached))
     }
 
     /// Returns whether the record may move to it.

@@ -99,6 +99,64 @@ fn a_former_primary_gets_no_calls_and_neither_does_its_replica() {
 }
 
 #[test]
+fn a_replica_of_a_deregistered_former_primary_gets_no_readers() {
+    for_each_check(ALL_IDS, |world| {
+        fail_over(world);
+        world.deregister_server(A);
+        world.set_server(A, Writable);
+        world.repoint(C, A);
+        assert_next(world, A_WHILE, &[&[B]], &[B]);
+    });
+}
+
+#[test]
+fn a_replica_that_is_reinstalled_is_not_promoted() {
+    for_each_check(ALL_IDS, |world| {
+        world.set_server(B, Stopped);
+        world.wait(A_WHILE);
+        world.reinstall_server(B, Writable);
+        world.wait(A_WHILE);
+        world.set_server(A, Stopped);
+        assert_next(world, A_WHILE, &[&[A], NOTHING], &[C]);
+        world.detach(C);
+        assert_next(world, 3_000, &[NOTHING, &[C]], &[C]);
+    });
+    for_each_check(&[Ids::OfServers], |world| {
+        world.reinstall_server(B, ReadOnly);
+        world.wait(A_WHILE);
+        world.set_server(B, Writable);
+        world.set_server(A, Stopped);
+        assert_next(world, A_WHILE, &[&[A], NOTHING], &[C]);
+    });
+}
+
+#[test]
+fn a_replica_that_was_down_may_be_promoted_after_its_return() {
+    for_each_check(ALL_IDS, |world| {
+        world.set_server(B, Stopped);
+        world.wait(A_WHILE);
+        world.crash_server(A);
+        world.set_server(B, ReadOnly);
+        assert_next(world, A_WHILE, &[&[A], NOTHING], &[C]);
+        world.detach(B);
+        assert_next(world, 3_000, &[NOTHING, &[B]], &[B]);
+    });
+}
+
+#[test]
+fn writers_get_the_failing_primary_as_unhealthy_instead_of_an_empty_list() {
+    for_each_check(ALL_IDS, |world| {
+        world.crash_server(A);
+        world.wait(A_WHILE);
+        let expected = if world.readers_at(0).is_some() { NOTHING } else { &[A] };
+        assert_eq!(world.unhealthy_at(0), expected);
+        world.detach(B);
+        world.wait(3_000);
+        assert_eq!(world.unhealthy_at(0), NOTHING);
+    });
+}
+
+#[test]
 fn a_primary_that_restarts_read_only_keeps_the_record() {
     for_each_check(ALL_IDS, |world| {
         fail_over(world);
@@ -250,6 +308,18 @@ fn a_replica_that_had_lost_its_link_gets_no_readers_when_the_primary_dies() {
 }
 
 #[test]
+fn a_replica_that_had_stopped_applying_gets_no_readers_when_the_primary_dies() {
+    for_each_check(&[Ids::OfServers], |world| {
+        world.repoint(C, B);
+        world.wait(A_WHILE);
+        world.stop_applier(B);
+        assert_next(world, A_WHILE, &[&[A]], &[A]);
+        world.crash_server(A);
+        assert_unread(world, &[B, C]);
+    });
+}
+
+#[test]
 fn a_primary_may_return_at_a_new_address() {
     for_each_check(ALL_IDS, |world| {
         world.set_server(A, Stopped);
@@ -296,6 +366,11 @@ fn a_service_of_replicas_drops_one_that_is_detached() {
         assert_now(&mut world, NOTHING, &[B, C]);
         world.detach(B);
         assert_next(&mut world, A_WHILE, &[NOTHING], &[C]);
+        for (port, state) in [(A, Stopped), (A, Writable), (C, Stopped), (C, ReadOnly)] {
+            world.set_server(port, state);
+            assert_unread(&mut world, &[B]);
+        }
+        assert_now(&mut world, NOTHING, &[C]);
     }
 }
 

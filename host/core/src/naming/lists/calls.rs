@@ -9,6 +9,7 @@
 //! 3. Spare the failing instances that neither a passing one nor imported ones replace: show them as healthy.
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
+//!    A recorded primary stays if the list would be empty, because some SDKs would then keep their last one.
 
 use super::query::{
     ClusterFilter, ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace,
@@ -19,6 +20,7 @@ use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
 use crate::listed::{Health, Listed};
+use crate::primary::PrimaryRecord;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -339,6 +341,13 @@ impl ServiceSnapshot {
             } else if query.enabled_only && has_hiding_failure(self, one.instance) {
                 one.calls = Calls::Excluded(ExclusionStep::Failing);
             }
+        }
+        if let Some(recorded) = self.primary_record().and_then(PrimaryRecord::primary)
+            && instances.iter().all(|one| one.calls.exclusion().is_some())
+            && let Some(one) = instances.iter_mut().find(|one| one.instance.metadata_id() == recorded.server)
+            && one.calls == Calls::Excluded(ExclusionStep::Failing)
+        {
+            one.calls = Calls::ShownUnhealthy;
         }
         Decision { instances, threshold }
     }

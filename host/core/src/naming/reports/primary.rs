@@ -61,7 +61,7 @@ impl ServerStatus {
             standing: known.standing,
             role: known.role(),
             source: known.upstream.as_ref().map(|id| ServerAddress::from_id(id).address),
-            is_streaming: known.observation.source.is_some() || known.observation.has_link,
+            is_streaming: known.observation.has_link.unwrap_or(known.observation.source.is_some()),
         }
     }
 }

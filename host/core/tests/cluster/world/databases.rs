@@ -7,7 +7,7 @@ use super::replication::{Ids, Replication};
 use super::writers::Writers;
 use super::{Event, InjectedBug, World};
 use muster_core::cluster::fitness::{Defect, Fitness};
-use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
+use muster_core::naming::{Naming, ProbeJob, ProbeReport, TargetId};
 use muster_core::persist::{Command, Row, RowKey};
 use muster_core::plugin::{Outcome, Verdict};
 use muster_core::primary::{PrimaryOp, StoredRecord};
@@ -82,6 +82,9 @@ impl World {
     pub(crate) fn start_replication(&mut self, ids: Ids, passes_replicas: bool) {
         self.prepare_replication(ids, passes_replicas);
         [2, 3].into_iter().for_each(|port| self.repoint(port, 1));
+        // An implied record restricts nothing at first, so only a pass of the primary holds back the others.
+        self.add_server(1, Server::Writable);
+        self.wait(10_000);
         self.add_first_servers();
     }
 
@@ -140,7 +143,11 @@ impl World {
 
     pub(crate) fn add_server(&mut self, port: u16, state: Server) {
         self.set_server(port, state);
-        self.administer(&Command::RegisterInstance { service: orders_db(), instance: server_at(port) });
+        let prepare =
+            |naming: &mut Naming, now| naming.prepare_persistent(now, &orders_db(), server_at(port));
+        let instance = (0..self.plan.nodes).find_map(|node| self.step(node, prepare)?.ok());
+        let instance = instance.unwrap_or_else(|| server_at(port));
+        self.administer(&Command::RegisterInstance { service: orders_db(), instance });
     }
 
     pub(crate) fn deregister_server(&mut self, port: u16) {

@@ -29,6 +29,8 @@ pub(super) struct Data {
     history: Vec<u64>,
     source: Option<u16>,
     is_paused: bool,
+    /// Whether it receives the writes of its source without applying them.
+    is_stuck: bool,
     /// Since when its history is no prefix of the primary's.
     diverged_at: Option<u64>,
 }
@@ -77,6 +79,18 @@ impl World {
     /// Stops the replication of a server, and keeps its channel.
     pub(crate) fn pause_replica(&mut self, port: u16) {
         self.databases.replication.data(port).is_paused = true;
+    }
+
+    /// Lets a replica go on receiving, but not applying.
+    pub(crate) fn stop_applier(&mut self, port: u16) {
+        self.databases.replication.data(port).is_stuck = true;
+    }
+
+    /// Starts a server without data, and with a new id.
+    pub(crate) fn reinstall_server(&mut self, port: u16, state: Server) {
+        let id = 1_000 + port;
+        *self.databases.replication.data(port) = Data { id, timeline: id.into(), ..Data::default() };
+        self.set_server(port, state);
     }
 
     /// Ends the replication of a server, and makes it writable.
@@ -131,7 +145,10 @@ impl World {
         let facts = [
             ("id", (is_writable || *ids == Ids::OfServers).then(|| id(own))),
             ("source", source.map(id)),
-            ("link", own.source.map(|_| if source.is_some() { "up" } else { "down" }.into())),
+            (
+                "link",
+                own.source.map(|_| if source.is_some() && !own.is_stuck { "up" } else { "down" }.into()),
+            ),
             ("channel", has_channel.then(|| "true".into())),
             ("replica-passes", (has_channel && self.databases.passes_replicas).then(|| "true".into())),
         ];
@@ -148,6 +165,7 @@ impl World {
         for (port, state) in self.databases.servers.clone() {
             let source = self.stream_of(port);
             let replication = &mut self.databases.replication;
+            let source = source.filter(|_| !replication.data(port).is_stuck);
             if replication.data(port).source.is_none() && state == Server::Writable {
                 replication.write(port);
             } else if let Some(Data { history, timeline, .. }) =

@@ -69,6 +69,13 @@ impl World {
         self.listed_at(node, false).filter(|_| self.databases.passes_replicas)
     }
 
+    /// Returns the ports that a member lists as unhealthy.
+    pub(crate) fn unhealthy_at(&self, node: usize) -> Vec<u16> {
+        let snapshot = &self.nodes[node].as_ref().unwrap().published[&orders_db()];
+        let found = snapshot.select(&InstanceQuery { enabled_only: true, ..InstanceQuery::default() });
+        found.instances.iter().filter(|one| !one.healthy).map(|one| one.port).collect()
+    }
+
     /// Returns the number of servers that the alert of a conflict names.
     pub(crate) fn conflicts(&self) -> usize {
         let status =
