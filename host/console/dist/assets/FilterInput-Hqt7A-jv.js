@@ -1,1 +1,0 @@
-import{Xn as e,dr as t,jn as n}from"./index-DS9OyKmZ.js";function r({label:r}){let[i,a]=e(`q`);return t(`label`,{class:`filter`,children:[t(n,{}),t(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),t(`kbd`,{children:`/`})]})}export{r as t};
