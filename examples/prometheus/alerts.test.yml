@@ -732,6 +732,36 @@ tests:
               description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
       - {eval_time: 7m, alertname: MusterSiteEmpty, exp_alerts: []}
 
+  - name: one service falls back for three minutes, and another runs only elsewhere
+    interval: 1m
+    input_series:
+      - series: muster_service_fallback{instance="a", service="pay", site="east", reason="failure"}
+        values: 1x3 stale
+      - series: muster_service_fallback{instance="b", service="pay", site="east", reason="failure"}
+        values: 1x3 stale
+      - series: muster_service_fallback{instance="a", service="mail", site="east", reason="absent"}
+        values: 1x20
+    alert_rule_test:
+      - {eval_time: 30s, alertname: MusterServiceFallsBack, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MusterServiceFallsBack
+        exp_alerts:
+          - exp_labels: {severity: warning, service: pay, site: east, reason: failure}
+            exp_annotations:
+              summary: east takes calls of pay (failure)
+              runbook: operations/sites.html#see-where-the-calls-go
+              description: Run `muster site list`.
+      - {eval_time: 5m, alertname: MusterServiceFallsBack, exp_alerts: []}
+      - {eval_time: 14m, alertname: MusterServiceOnlyElsewhere, exp_alerts: []}
+      - eval_time: 16m
+        alertname: MusterServiceOnlyElsewhere
+        exp_alerts:
+          - exp_labels: {severity: warning, service: mail, site: east, reason: absent}
+            exp_annotations:
+              summary: mail has subscribers here, but runs only in east
+              runbook: operations/sites.html#see-where-the-calls-go
+              description: Its calls fail if that site does. Start its providers here, or exclude it from this alert.
+
   # The node is stopped from minute 4 to minute 6, and the service works again from minute 11.
   - name: a restart of all members resolves no alert about a service
     interval: 1m

@@ -311,6 +311,25 @@ groups:
           runbook: operations/sites.html#choose-the-scope
           description: No instance in the scope works there, or the scope is wrong. Run `muster site test`.
 
+      - alert: MusterServiceFallsBack
+        expr: max without (instance, pod) (muster_service_fallback{reason!="absent"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.site }} takes calls of {{ $labels.service }} ({{ $labels.reason }})"
+          runbook: operations/sites.html#see-where-the-calls-go
+          description: Run `muster site list`.
+
+      # A service that was stopped here ends up absent. Exclude those that are meant to run only elsewhere.
+      - alert: MusterServiceOnlyElsewhere
+        expr: max without (instance, pod) (muster_service_fallback{reason="absent"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has subscribers here, but runs only in {{ $labels.site }}"
+          runbook: operations/sites.html#see-where-the-calls-go
+          description: Its calls fail if that site does. Start its providers here, or exclude it from this alert.
+
       # The age already says how long it has lasted.
       - alert: MusterVerdictBacklog
         expr: muster_verdict_backlog_seconds > 15

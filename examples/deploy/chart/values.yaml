@@ -32,8 +32,10 @@ settings: ""
 #   - name: east
 #     urls: [https://east-1:8848/nacos, https://east-2:8848/nacos]   # its members, not a load balancer
 #     namespace: prod
-#     service: pay-*
+#     service: pay-*             # or a list, in which ! excludes: [pay-*, "!pay-ledger"]
 #     group: "*"                 # optional, like the rest
+#     remoteNamespace: 5c2f7a1e  # the ID of the namespace there, if it differs
+#     clusters: {SH: HZ}         # renames the service clusters of the copies
 #     tokenSecret: muster-east   # a Secret whose key `token` is an API key of that site
 #     caSecret: muster-east      # a Secret whose key `ca.crt` has that site's CA
 #     insecure: false            # allows a token with http://

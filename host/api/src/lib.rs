@@ -30,6 +30,7 @@ pub mod reasons;
 mod reference;
 mod route;
 pub mod signature;
+pub mod site_gaps;
 pub mod sites;
 pub mod views;
 
@@ -44,6 +45,7 @@ const FAMILIES: &[(&str, &[openapi::Describe])] = &[
     ("Services", naming::ROUTES),
     ("Cluster-wide views", views::ROUTES),
     ("Sites", sites::ROUTES),
+    ("Sites", site_gaps::ROUTES),
     ("Explanations", explain::ROUTES),
     ("Configurations", configs::ROUTES),
     ("Events", events::ROUTES),

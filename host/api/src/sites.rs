@@ -1,12 +1,22 @@
-//! Other sites: what this cluster serves to them, and the copies that it has of theirs.
+//! Other sites: what this cluster serves to them, the copies that it has of theirs, and evacuations.
 
+use crate::Input;
 use crate::common::is_default;
+use muster_core::sites::{Evacuation, EvacuationScope, SiteService};
 use muster_core::{Instance, Listed, Metadata, ServiceKey};
 use std::collections::BTreeMap;
 
 routes! {
     ListServing: Get "/v3/admin/muster/serving", Read Services => ServingList;
     ListSiteCopies: Get "/v3/admin/muster/sites/copies", Read Services => Vec<SiteCopy>;
+    ListEvacuations: Get "/v3/admin/muster/sites/evacuations", Read Services => Vec<Evacuation>;
+    // Not a write route: it changes nothing, so it must not be audited.
+    PlanEvacuation: Post "/v3/admin/muster/sites/evacuations/plan", Read Services => EvacuationPlan,
+        input = Input::Json;
+    Evacuate: Post "/v3/admin/muster/sites/evacuations/begin", Write Services => EvacuationPlan,
+        input = Input::Json;
+    EndEvacuation: Post "/v3/admin/muster/sites/evacuations/end", Write Services => String,
+        input = Input::Json;
 }
 
 types! {
@@ -20,8 +30,10 @@ types! {
         pub namespace: String,
         /// Likewise. Default: all groups.
         pub group: Option<String>,
-        /// Likewise.
-        pub service: String,
+        /// Likewise. Required without `services`.
+        pub service: Option<String>,
+        /// Up to 64 such patterns, separated by commas.
+        pub services: Option<String>,
         /// With `revision`, from the previous listing of the same member and scope. Asks for a delta.
         pub run: Option<String>,
         pub revision: Option<u64>,
@@ -43,11 +55,27 @@ types! {
     }
 
     #[schemars(rename = "ServingService")]
-    pub struct ServingService<I = Vec<ServingInstance>> {
+    pub struct ServingService<I = Vec<ServingInstance>, A = Vec<WithdrawnAddress>> {
         pub namespace_id: String,
         pub group_name: String,
         pub service_name: String,
+        /// Those that work.
         pub instances: I,
+        /// Those that are not known to work, but that callers here get: they are spared, or their service is
+        /// at its protection threshold.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub last_resort: Option<I>,
+        /// Whether an evacuation moves the calls of this service away from here.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub evacuated: bool,
+        /// In an incomplete listing, the addresses that are known to fail, to be disabled or to have left.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub withdrawn: Option<A>,
+    }
+
+    pub struct WithdrawnAddress {
+        pub ip: String,
+        pub port: u16,
     }
 
     pub struct ServingInstance {
@@ -83,6 +111,12 @@ types! {
         /// Whether that site has given no listing for a minute.
         #[serde(default, skip_serializing_if = "is_default")]
         pub silent: bool,
+        /// Whether it is not known to work, so that it serves only where nothing else is in service.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub last_resort: bool,
+        /// Whether its site has evacuated its service.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub evacuated: bool,
         /// Whether a subscriber to all service clusters gets it, before any filter.
         pub gets_calls: bool,
         #[serde(flatten)]
@@ -103,19 +137,85 @@ types! {
         pub age_millis: u64,
         /// Whether it has had no listing in the last minute, or none since its start.
         pub silent: bool,
+        /// Whether it is silent only because it refuses the key. Fallbacks that had begun then continue.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub refusing: bool,
         /// Why its last request failed, unless one has succeeded since.
         pub error: Option<String>,
+    }
+
+    /// List the evacuations.
+    ///
+    /// A caller sees those whose whole scope it may read, and those that cover a service that it may read.
+    pub struct ListEvacuations {}
+
+    /// Report where the calls of a scope would go in an evacuation, as this member sees it. Store nothing.
+    ///
+    /// Needs read access to the whole scope.
+    #[serde(deny_unknown_fields)]
+    pub struct PlanEvacuation {
+        pub scope: EvacuationScope,
+    }
+
+    /// Move the calls of a scope to the other sites, on all members.
+    ///
+    /// Needs write access to the whole scope. Responds with 409 if the plan has gaps, or no service.
+    #[serde(deny_unknown_fields)]
+    pub struct Evacuate {
+        pub scope: EvacuationScope,
+        /// Evacuate whatever the plan says.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub force: bool,
+    }
+
+    /// End the evacuation with exactly this scope.
+    #[serde(deny_unknown_fields)]
+    pub struct EndEvacuation {
+        pub scope: EvacuationScope,
+    }
+
+    #[derive(Default)]
+    pub struct EvacuationPlan {
+        /// The number of services in the scope that have an instance in service here.
+        pub services: usize,
+        /// The sites that take calls, sorted.
+        pub sites: Vec<String>,
+        /// Sorted by service, at most 10,000.
+        pub gaps: Vec<EvacuationGap>,
+        /// The number of further gaps.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub omitted_gaps: usize,
+    }
+
+    /// A service or service cluster that has no copy to go to, or fewer copies than instances.
+    pub struct EvacuationGap {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        /// Null for the whole service.
+        pub cluster_name: Option<String>,
+        /// The own instances that are in service and healthy.
+        pub instances: usize,
+        /// The copies that would get their calls.
+        pub copies: usize,
     }
 }
 
 impl ServingService {
-    /// Describes some instances of a service.
-    pub fn new<'a>(service: &ServiceKey, instances: impl IntoIterator<Item = &'a Listed>) -> Self {
+    /// Describes what a site has of a service.
+    pub fn new(service: &ServiceKey, served: &SiteService) -> Self {
+        let SiteService { working, last_resort, is_evacuated, withdrawn } = served;
+        let instance = |listed: &Listed| ServingInstance::from(&**listed);
+        let withdrawn =
+            withdrawn.iter().map(|(ip, port)| WithdrawnAddress { ip: ip.to_string(), port: *port });
         Self {
             namespace_id: service.namespace().to_owned(),
             group_name: service.group().to_owned(),
             service_name: service.name().to_owned(),
-            instances: instances.into_iter().map(|instance| (&**instance).into()).collect(),
+            instances: working.iter().map(instance).collect(),
+            last_resort: (!last_resort.is_empty()).then(|| last_resort.iter().map(instance).collect()),
+            evacuated: *is_evacuated,
+            withdrawn: (withdrawn.len() > 0).then(|| withdrawn.collect()),
         }
     }
 }

@@ -98,6 +98,9 @@ types! {
         /// The other sites whose instances its callers get, instead of its own.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub fallback_sites: Vec<String>,
+        /// Present if any of its callers get the instances of other sites.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub destination: Option<muster_core::site_views::CallDestination>,
         /// The ids of its incidents. Absent from the details of a service.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub incidents: Vec<String>,

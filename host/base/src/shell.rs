@@ -19,6 +19,15 @@ pub fn select(namespace: &str, group: &str, name: &str) -> String {
     format!("-n {}{group}{end_of_options} {}", quote(namespace), quote(name))
 }
 
+/// Returns the command that ends the evacuation of `scope`.
+pub fn end_evacuation(scope: &muster_core::sites::EvacuationScope) -> String {
+    let mut words = vec!["muster site evacuate --undo".to_owned()];
+    words.extend(scope.services.iter().map(|name| format!("--service={}", quote(name))));
+    words.push(format!("-n {}", quote(&scope.namespace)));
+    words.extend((scope.group != "*").then(|| format!("-g {}", quote(&scope.group))));
+    words.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -173,7 +173,7 @@ enum Command {
         #[command(subcommand)]
         command: namespace::Command,
     },
-    /// Show or test the other sites to which callers fall back
+    /// Show or test the other sites to which callers fall back, or move calls there
     Site {
         #[command(subcommand)]
         command: site::Command,

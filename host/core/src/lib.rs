@@ -45,6 +45,7 @@ pub mod roles;
 pub mod rollout;
 pub mod scope;
 pub mod service;
+pub mod site_views;
 pub mod sites;
 pub mod switches;
 pub mod targets;

@@ -16,6 +16,12 @@ pub(crate) struct OwnVerdicts {
 }
 
 impl OwnVerdicts {
+    /// Returns whether this member has found a checked instance failing, whether or not that is in effect.
+    pub(crate) fn fails(&self, instance: &Listed) -> bool {
+        instance.check.revision().is_some()
+            && matches!(self.differing.get(&instance.metadata_id()), Some(OwnHealth::Failing { .. }))
+    }
+
     /// Returns the verdicts that apply to a `list` with the committed health. It `has_unhealthy` instances.
     ///
     /// No second opinion confirms a failure. So it counts only while another instance passes, and silence

@@ -5,9 +5,14 @@
 use crate::ids::ServiceKey;
 use crate::wildcard::WildcardPattern;
 
+/// The prefix of a pattern that excludes.
+pub const EXCLUSION: char = '!';
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
+    /// As it was written.
     text: String,
+    is_excluded: bool,
     /// `None` if only `text` itself matches.
     pattern: Option<WildcardPattern>,
 }
@@ -27,18 +32,42 @@ impl Names {
     pub fn patterns(texts: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let name = |text: String| Name {
             pattern: text.contains('*').then(|| WildcardPattern::wildcard(&text)),
+            is_excluded: false,
             text,
         };
         Self(texts.into_iter().map(Into::into).map(name).collect())
     }
 
+    /// Like [`Self::patterns`], but no name matches that a pattern after an [`EXCLUSION`] does.
+    pub fn with_exclusions(texts: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let mut names = Self::patterns(texts);
+        for name in &mut names.0 {
+            if let Some(excluded) = name.text.strip_prefix(EXCLUSION) {
+                // An empty pattern would match every name.
+                name.pattern = (!excluded.is_empty()).then(|| WildcardPattern::wildcard(excluded));
+                name.is_excluded = true;
+            }
+        }
+        names
+    }
+
     /// Matches exactly `text`, or everything without one.
     pub fn literal(text: Option<String>) -> Self {
-        Self(text.into_iter().map(|text| Name { text, pattern: None }).collect())
+        Self(text.into_iter().map(|text| Name { text, is_excluded: false, pattern: None }).collect())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Name> {
-        self.0.iter()
+        self.0.iter().filter(|name| !name.is_excluded)
+    }
+
+    /// Returns the names and patterns that are no exclusions.
+    pub fn included(&self) -> impl Iterator<Item = &str> {
+        self.iter().map(|name| name.text.as_str())
+    }
+
+    /// Returns whether an exclusion matches `name`.
+    pub fn excludes(&self, name: &str) -> bool {
+        self.0.iter().any(|one| one.is_excluded && one.matches(name))
     }
 
     /// Returns whether any name or pattern is given.
@@ -48,7 +77,7 @@ impl Names {
 
     /// Returns whether `name` matches.
     pub fn matches(&self, name: &str) -> bool {
-        self.0.is_empty() || self.0.iter().any(|one| one.matches(name))
+        self.0.is_empty() || (self.iter().any(|one| one.matches(name)) && !self.excludes(name))
     }
 
     /// Returns the names as they were written, separated by commas.
@@ -151,6 +180,16 @@ pub struct RuleScope {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn exclusion_outranks_every_pattern() {
+        let names = Names::with_exclusions(["!pay-old*", "pay-*", "cart", "!pay-x", "pay-x"]);
+        let matching =
+            ["pay-a", "cart", "pay-old-1", "pay-x", "pay-xy", "mail"].map(|name| names.matches(name));
+        assert_eq!(matching, [true, true, false, false, true, false]);
+        assert_eq!(Vec::from_iter(names.included()), ["pay-*", "cart", "pay-x"]);
+        assert_eq!(names.text().unwrap(), "!pay-old*,pay-*,cart,!pay-x,pay-x");
+    }
 
     #[test]
     fn exact_names_outrank_patterns_and_a_literal_star_is_no_wildcard() {

@@ -16,8 +16,8 @@ use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
 use muster_core::events::{
-    Event, EventKind, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate, SharedOutages,
-    Subject,
+    Event, EventKind, FallbackTracker, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate,
+    SharedOutages, Subject,
 };
 use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::RolloutHandle;
@@ -50,6 +50,8 @@ pub struct Sources {
     pub read_barrier: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
     /// Requests the outages of the other members, until one of them responds.
     pub peer_outages: Box<dyn Fn() -> PendingOutages + Send + Sync>,
+    /// Returns those of some services that have subscribers at any member.
+    pub subscribed: Box<dyn Fn(Vec<ServiceKey>) -> BoxFuture<'static, Vec<ServiceKey>> + Send + Sync>,
     /// The node's clock.
     pub clock: Clock,
 }
@@ -58,6 +60,7 @@ struct Observer {
     events: Events,
     sources: Sources,
     services: ServiceTracker,
+    fallbacks: FallbackTracker,
     plugins: PluginTracker,
     contact: ContactTracker,
     quorum_alert: QuorumAlert,
@@ -104,6 +107,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         events,
         sources,
         services: ServiceTracker::default(),
+        fallbacks: FallbackTracker::default(),
         plugins,
         contact: ContactTracker::default(),
         quorum_alert: QuorumAlert::default(),
@@ -126,7 +130,10 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     tasks.spawn("events", |stop| async move {
         // In the task, so that a large registry does not delay the start.
         for service in services {
-            observer.services.start(now, service, &mut observer.events.history_mut());
+            observer.fallbacks.observe(now, &service.key, Some(&service), &mut observer.events.history_mut());
+            if service.exists_here() {
+                observer.services.start(now, service, &mut observer.events.history_mut());
+            }
             tokio::task::consume_budget().await;
         }
         observer.run(&stop).await;
@@ -164,6 +171,7 @@ impl Observer {
             let now = self.date();
             self.observe_members(now, &members);
             self.observe_services(|_| true).await;
+            stop.run_until_cancelled(self.report_lost_copies()).await;
             self.review_services(has_caught_up).await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
             self.events.log().expire(now);
@@ -313,15 +321,39 @@ impl Observer {
     async fn observe_services(&mut self, is_observed: fn(&ServiceUpdate) -> bool) {
         let updates = self.sources.services.take_updates();
         let now = self.date();
-        for (service, update) in updates.into_iter().filter(|(_, update)| is_observed(update)) {
-            let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
-            let mut events =
-                self.services.observe(now, (&service, &update), reason, &mut self.events.history_mut());
-            if update.snapshot.is_none() {
-                mark_removal(&mut events);
+        for (service, mut update) in updates.into_iter().filter(|(_, update)| is_observed(update)) {
+            let snapshot = update.snapshot.clone();
+            // The other events are those that the service would have without sites.
+            update.snapshot.take_if(|snapshot| !snapshot.exists_here());
+            if update.snapshot.is_some() || !update.lost.is_empty() || self.services.knows(&service) {
+                let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
+                let mut events =
+                    self.services.observe(now, (&service, &update), reason, &mut self.events.history_mut());
+                if update.snapshot.is_none() {
+                    mark_removal(&mut events);
+                }
+                self.events.publish(events);
             }
-            self.events.publish(events);
+            let events =
+                self.fallbacks.observe(now, &service, snapshot.as_deref(), &mut self.events.history_mut());
+            if self.services.is_current() {
+                self.events.publish(events);
+            }
             tokio::task::consume_budget().await;
+        }
+    }
+
+    /// Reports the subscribed services that ran only at other sites, and have lost their last copy.
+    async fn report_lost_copies(&mut self) {
+        let unserved = self.fallbacks.take_unserved();
+        if unserved.is_empty() || !self.services.is_current() {
+            return;
+        }
+        let subscribed = (self.sources.subscribed)(unserved).await;
+        let now = self.date();
+        for service in subscribed {
+            let event = FallbackTracker::report_down(now, &service, &mut self.events.history_mut());
+            self.events.publish(Vec::from_iter(event));
         }
     }
 }

@@ -16,7 +16,7 @@ pub trait ObservedServices: Send + Sync {
     /// Returns the current snapshot of a service.
     fn get(&self, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>>;
 
-    /// Returns the current snapshots of all services.
+    /// Returns the current snapshots of all services, including those that only other sites have.
     fn all(&self) -> Vec<Arc<ServiceSnapshot>>;
 
     /// Returns the updates since the last call. None are collected before the first.

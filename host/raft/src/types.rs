@@ -120,7 +120,8 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &["Drain", "EndDrain", "FollowPrimary", "GuardedPlugin", "ReplaceUnchanged"];
+const NEWEST_COMMANDS: &[&str] =
+    &["Drain", "EndDrain", "EndEvacuation", "Evacuate", "FollowPrimary", "GuardedPlugin", "ReplaceUnchanged"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -183,6 +184,7 @@ mod tests {
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
     use muster_core::persist::AuditedCommand;
+    use muster_core::sites::{Evacuation, EvacuationScope};
 
     fn entry() -> AuditEntry {
         AuditEntry {
@@ -238,7 +240,12 @@ mod tests {
         let audited = AuditedCommand { entry: entry(), command: Some(drain.clone()) };
         let op = muster_core::primary::PrimaryOp::Choose("a".into());
         let choose = Command::for_primary(service(), op, Millis(1), true);
-        for command in [drain, end, choose, Command::Audited(Box::new(audited))] {
+        let scope =
+            EvacuationScope { namespace: "prod".into(), group: "*".into(), services: vec!["*".into()] };
+        let evacuate =
+            Command::Evacuate(Box::new(Evacuation { scope: scope.clone(), since: Millis(1), user: None }));
+        let undo = Command::EndEvacuation(Box::new(scope));
+        for command in [drain, end, choose, evacuate, undo, Command::Audited(Box::new(audited))] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
         }
     }

@@ -41,7 +41,8 @@ impl Settings {
             [&ldap.base, &ldap.user_filter, &ldap.name_attribute, &ldap.group_base, &ldap.group_filter]
         });
         // Likewise for another site.
-        let sites: BTreeMap<_, _> = self.sites.iter().map(|site| (&site.name, &site.scope)).collect();
+        let sites: BTreeMap<_, _> =
+            self.sites.iter().map(|site| (&site.name, (&site.scope, &site.mapping))).collect();
         let values: &[(&str, &dyn Debug)] = &[
             ("access.clients", &access.clients),
             ("access.administration", &access.administration),

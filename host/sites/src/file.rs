@@ -4,7 +4,7 @@ use crate::listing;
 use muster_base::atomic_file::{self, AtomicFile, Fsync};
 use muster_core::Millis;
 use muster_core::scope::Scope;
-use muster_core::sites::Listing;
+use muster_core::sites::{Listing, SiteMapping};
 use muster_settings::SiteSettings;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -29,7 +29,9 @@ impl SiteFile {
             bytes => bytes?,
         };
         let modified = fs::metadata(&self.0)?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let decoded = listing::decode(&bytes, scope).map_err(|_| io::Error::other("the file is damaged"))?;
+        // It already has the names of this site.
+        let decoded = listing::decode(&bytes, scope, &SiteMapping::default());
+        let decoded = decoded.map_err(|_| io::Error::other("the file is damaged"))?;
         Ok(Some((decoded.listing, Millis::from_secs(modified.as_secs()))))
     }
 

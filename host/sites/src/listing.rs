@@ -1,9 +1,9 @@
 //! Decodes a listing, in memory that is bounded by its size and the limit of site instances.
 
-use muster_api::sites::{ServingInstance, ServingList, ServingService};
+use muster_api::sites::{ServingInstance, ServingList, ServingService, WithdrawnAddress};
 use muster_core::naming::ParamLimits;
 use muster_core::scope::Scope;
-use muster_core::sites::{Listing, MAX_SITE_INSTANCES, TooManySiteInstances};
+use muster_core::sites::{Listing, MAX_SITE_INSTANCES, SiteMapping, SiteService, TooManySiteInstances};
 use muster_core::{Instance, ServiceKey, validate};
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
@@ -49,6 +49,13 @@ struct Envelope<T> {
 /// The undecoded items of an array, or `None` if there are more than [`MAX_SITE_INSTANCES`].
 struct Entries<'a>(Option<Vec<&'a RawValue>>);
 
+impl<'a> Entries<'a> {
+    /// Returns the items of a field that may be absent.
+    fn of_optional(field: Option<Self>) -> Result<Vec<&'a RawValue>, TooManySiteInstances> {
+        field.map_or(Ok(Vec::new()), |entries| entries.0.ok_or(TooManySiteInstances))
+    }
+}
+
 impl<'de: 'a, 'a> Deserialize<'de> for Entries<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct EntriesVisitor;
@@ -91,11 +98,11 @@ fn ends_within_number(body: &[u8]) -> bool {
         && serde_json::from_reader::<_, IgnoredAny>(body.chain(&b"0"[..])).is_err_and(|error| error.is_eof())
 }
 
-/// Decodes the body of a response, or a saved file.
+/// Decodes the body of a response, or a saved file. `scope` and the result have this site's names.
 ///
 /// # Errors
 /// See [`DecodeError`].
-pub fn decode(body: &[u8], scope: &Scope) -> Result<Decoded, DecodeError> {
+pub fn decode(body: &[u8], scope: &Scope, mapping: &SiteMapping) -> Result<Decoded, DecodeError> {
     let Envelope::<ServingList<Entries<'_>>> { data: list } =
         serde_json::from_slice(body).map_err(|error| match error.classify() {
             Category::Eof if !body.is_empty() => DecodeError::Truncated,
@@ -107,25 +114,47 @@ pub fn decode(body: &[u8], scope: &Scope) -> Result<Decoded, DecodeError> {
     let limits = ParamLimits { metadata_length: MAX_ENTRY_BYTES, ..ParamLimits::default() }.relaxed();
     let mut listing = Listing::new(list.delta, list.complete);
     let mut copies = 0;
+    let mut addresses = 0;
     let mut skipped = 0;
     for entry in list.services.0.ok_or(TooManySiteInstances)? {
-        let Ok(service) = serde_json::from_str::<ServingService<Entries<'_>>>(entry.get()) else {
+        let Ok(service) = serde_json::from_str::<ServingService<Entries<'_>, Entries<'_>>>(entry.get())
+        else {
             skipped += 1;
             continue;
         };
-        let entries = service.instances.0.ok_or(TooManySiteInstances)?;
+        let working = service.instances.0.ok_or(TooManySiteInstances)?;
+        let last_resort = Entries::of_optional(service.last_resort)?;
+        let withdrawn = Entries::of_optional(service.withdrawn)?;
+        let count = working.len() + last_resort.len();
         let key = ServiceKey::new(&service.namespace_id, &service.group_name, &service.service_name);
-        if key.name().is_empty() || limits.check_service(&key).is_err() || !scope.covers_service(&key) {
-            skipped += entries.len().max(1);
+        // The request names no exclusions.
+        if scope.service.excludes(key.name()) {
             continue;
         }
-        copies += entries.len();
-        if copies > MAX_SITE_INSTANCES {
+        let is_valid = |key: &ServiceKey| !key.name().is_empty() && limits.check_service(key).is_ok();
+        let Some(key) = mapping.service(key).filter(|key| is_valid(key) && scope.covers_service(key)) else {
+            skipped += count.max(1);
+            continue;
+        };
+        copies += count;
+        addresses += withdrawn.len();
+        if copies.max(addresses) > MAX_SITE_INSTANCES {
             return Err(TooManySiteInstances.into());
         }
-        let instances: Vec<_> = entries.iter().filter_map(|entry| instance(entry, limits)).collect();
-        skipped += entries.len() - instances.len();
-        listing.insert(key, instances);
+        let [working, last_resort] = [working, last_resort].map(|entries| {
+            let instances = entries.iter().filter_map(|entry| instance(entry, limits));
+            instances.map(|instance| mapping.instance(instance)).collect::<Vec<_>>()
+        });
+        skipped += count - working.len() - last_resort.len() + withdrawn.len();
+        let withdrawn: Vec<WithdrawnAddress> =
+            withdrawn.iter().filter_map(|entry| serde_json::from_str(entry.get()).ok()).collect();
+        skipped -= withdrawn.len();
+        let withdrawn = withdrawn.into_iter().map(|address| (address.ip.into(), address.port)).collect();
+        let is_evacuated = service.evacuated;
+        listing.insert_entry(
+            key,
+            SiteService { is_evacuated, withdrawn, ..SiteService::new(working, last_resort) },
+        );
     }
     Ok(Decoded { listing, skipped, cluster_id: list.cluster_id, cursor: (run, list.revision) })
 }
@@ -146,7 +175,7 @@ pub fn encode(listing: &Listing, writer: impl std::io::Write) -> serde_json::Res
         revision: 0,
         delta: listing.is_delta,
         complete: listing.is_complete,
-        services: listing.services().map(|(key, instances)| ServingService::new(key, instances)).collect(),
+        services: listing.entries().map(|(key, entry)| ServingService::new(key, entry)).collect(),
     };
     serde_json::to_writer(writer, &Saved { data })
 }
@@ -176,16 +205,39 @@ mod tests {
         let good = at("127.0.0.1", 1.0);
         let instances = [good.clone(), at("", 1.0), at("a b\n", 1.0), at("127.0.0.2", -1.0), json!(7)];
         let body = response(json!([service("pay-a", &instances), service("other", &[good]), null]));
-        let decoded = decode(&body, &scope).unwrap();
+        let decoded = decode(&body, &scope, &SiteMapping::default()).unwrap();
         assert_eq!((decoded.skipped, decoded.cursor), (6, (7, 9)));
         let mut saved = Vec::new();
         encode(&decoded.listing, &mut saved).unwrap();
-        let restored = decode(&saved, &scope).unwrap().listing;
+        let restored = decode(&saved, &scope, &SiteMapping::default()).unwrap().listing;
         let copies: Vec<_> = restored.services().flat_map(|(_, instances)| instances).collect();
         assert_eq!(
             (copies.len(), copies[0].metadata.get("version"), &*copies[0].cluster),
             (1, Some("2"), "a")
         );
+    }
+
+    #[test]
+    fn every_kind_of_entry_gets_the_names_of_this_site_and_exclusions_are_no_mistake() {
+        let service_names = Names::with_exclusions(["pay-*", "!pay-x"]);
+        let scope =
+            Scope { namespace: Names::patterns(["live"]), service: service_names, ..Scope::default() };
+        let namespace = Some(("prod".into(), "live".into()));
+        let mapping = SiteMapping { namespace, clusters: [("a".into(), "b".into())].into() };
+        let mut pay = service("pay-a", &[at("127.0.0.1", 1.0)]);
+        pay["lastResort"] = json!([at("127.0.0.2", 1.0), at("127.0.0.1", 1.0)]);
+        pay["evacuated"] = json!(true);
+        pay["withdrawn"] = json!([{"ip": "127.0.0.3", "port": 80}, "invalid"]);
+        let body = response(json!([pay, service("pay-x", &[at("127.0.0.4", 1.0)])]));
+        let Decoded { listing, skipped, .. } = decode(&body, &scope, &mapping).unwrap();
+        let [(key, entry)] = Vec::from_iter(listing.entries())[..] else { unreachable!("{listing:?}") };
+        assert_eq!((key, skipped, entry.is_evacuated), (&ServiceKey::new("live", "G", "pay-a"), 1, true));
+        let copies = Vec::from_iter(entry.instances().map(|one| one.metadata_id()));
+        assert_eq!(
+            (copies, entry.working.len()),
+            (vec!["127.0.0.1:80:b".into(), "127.0.0.2:80:b".into()], 1)
+        );
+        assert_eq!(entry.withdrawn, [("127.0.0.3".into(), 80)].into());
     }
 
     #[test]
@@ -199,7 +251,7 @@ mod tests {
             (br#"{"code":0,"data":[]}"#, DecodeError::Foreign),
             (&too_many, TooManySiteInstances.into()),
         ] {
-            assert_eq!(decode(body, &Scope::default()).unwrap_err(), expected);
+            assert_eq!(decode(body, &Scope::default(), &SiteMapping::default()).unwrap_err(), expected);
         }
     }
 }

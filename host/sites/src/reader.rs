@@ -7,7 +7,7 @@ use crate::source::{ReadError, Source};
 use arcstr::ArcStr;
 use muster_api::sites::SiteStatus;
 use muster_core::naming::SiteUpdate;
-use muster_core::sites::Site;
+use muster_core::sites::{Site, SiteState};
 use muster_core::{Millis, ServiceKey};
 use muster_settings::SiteSettings;
 use parking_lot::Mutex;
@@ -16,9 +16,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two requests, however often own instances fail.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Interval of whole listings, which repair whatever a delta may have missed.
 const WHOLE_INTERVAL: Millis = Millis::from_secs(60);
@@ -137,13 +139,19 @@ impl Reader {
         let mut failures = 0;
         let mut whole_at = Millis(0);
         let mut was_complete = true;
+        let mut own_failures = self.context.naming.published().site_reads();
+        let clock = self.context.clock.clone();
         loop {
             source.url().clone_into(&mut self.state.lock().status.url);
             let own_id = self.context.naming.cluster_id();
-            let result = {
+            let (started, result) = {
                 let mut reading = std::pin::pin!(async {
-                    sleep(delay).await;
-                    source.read(own_id.as_deref()).await
+                    let pause = delay.min(if failures == 0 { MIN_POLL_INTERVAL } else { POLL_INTERVAL });
+                    sleep(pause).await;
+                    // Callers leave failed instances only for a site that has been read since.
+                    let _ = timeout(delay.saturating_sub(pause), own_failures.changed()).await;
+                    own_failures.mark_unchanged();
+                    (clock.now(), source.read(own_id.as_deref()).await)
                 });
                 loop {
                     self.maintain().await;
@@ -154,13 +162,16 @@ impl Reader {
                     }
                 }
             };
-            let now = self.context.clock.now();
+            let now = clock.now();
             let kind = result.as_ref().ok().map(|read| (read.listing.is_delta, read.listing.is_complete));
             let result = match result {
-                Ok(decoded) => self.apply(now, decoded).await,
+                Ok(decoded) => self.apply(started, now, decoded).await,
                 Err(error) => Err(error),
             };
             if let Err(error) = result {
+                if matches!(error, ReadError::Refused(_)) {
+                    self.site.note_refusal(now);
+                }
                 self.report(source.url(), &error);
                 source.rotate();
                 failures += 1;
@@ -179,8 +190,10 @@ impl Reader {
         }
     }
 
+    /// Applies the response to a request that was sent at `started`.
     async fn apply(
         &mut self,
+        started: Millis,
         now: Millis,
         Decoded { listing, skipped, .. }: Decoded,
     ) -> Result<(), ReadError> {
@@ -188,6 +201,8 @@ impl Reader {
         let changed = self.site.apply(now, listing)?;
         self.is_unsaved |= !changed.is_empty();
         self.pass_on(&changed).await;
+        let name = self.name.clone();
+        self.context.naming.step_eventually(move |naming, _| naming.confirm_site(&name, started)).await;
         let status = &mut self.state.lock().status;
         status.skipped = skipped.saturating_add(if is_delta { status.skipped } else { 0 });
         if status.error.take().is_some() {
@@ -213,6 +228,7 @@ impl Reader {
         let mut state = self.state.lock();
         (state.status.services, state.status.copies) = self.site.counts();
         state.status.silent = self.site.is_silent();
+        state.status.refusing = self.site.state() == SiteState::Refusing;
         state.since = self.site.confirmed_at().unwrap_or(state.since);
     }
 
@@ -220,9 +236,9 @@ impl Reader {
     async fn maintain(&mut self) {
         let clock = self.context.clock.clone();
         let now = clock.now();
-        let was_silent = self.site.is_silent();
+        let was_silent = self.site.state() == SiteState::Silent;
         let changed = self.site.review(now);
-        if self.site.is_silent() && !was_silent {
+        if self.site.state() == SiteState::Silent && !was_silent {
             tracing::warn!(site = %self.name, "site is silent; its copies replace no own instance");
         }
         self.pass_on(&changed).await;

@@ -3,8 +3,10 @@
 use crate::listing::{self, DecodeError, Decoded};
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
+use http::response::Parts;
 use http::{HeaderValue, Request, StatusCode};
 use muster_api::Route;
+use muster_api::headers::ERROR_REASON_HEADER;
 use muster_api::sites::ListServing;
 use muster_base::secret::Secret;
 use muster_client::{Body, CertificateError, Client, Tls};
@@ -45,14 +47,20 @@ pub enum ReadError {
         "the response has not ended within {TIMEOUT:?}, or exceeds 64 MiB; check the URL, or narrow the scope"
     )]
     Endless,
-    /// Status 401 or 403.
+    /// Status 401 or 403, from a member.
     #[error("it refuses the token{0}; give it a key of that site that may read the whole scope")]
     Refused(String),
+    /// Status 401 or 403, from another server.
+    #[error("a server that is not Muster refuses the request{0}; check the URL, and the proxies on the way")]
+    Intercepted(String),
     /// Status 404 or 501.
     #[error(
         "it has no route for sites: upgrade that site to 0.9.0, or end the URL with its context path (/nacos)"
     )]
     NoRoute,
+    /// Status 400 for a scope with several patterns.
+    #[error("it takes only one pattern for service: upgrade that site to 0.10.0")]
+    NoPatternLists,
     /// Another status.
     #[error("it responds with the status {0}{1}")]
     Status(u16, String),
@@ -63,7 +71,10 @@ pub enum ReadError {
     #[error(transparent)]
     TooMany(#[from] TooManySiteInstances),
     /// The URL leads back here.
-    #[error("it is this cluster; a site must name the members of another one")]
+    #[error(
+        "it is this cluster, or has a copy of its data directory; a site must name the members of another \
+         one. To make a site from this one's data, use `muster restore` on an empty directory"
+    )]
     ThisCluster,
     /// The node is stopping.
     #[error("decoding the response was aborted")]
@@ -142,14 +153,21 @@ impl Source {
         Ok(self.settings.token.as_ref().map(|token| self.secrets.resolve_reference(token)).transpose()?)
     }
 
+    fn has_pattern_list(&self) -> bool {
+        self.settings.scope.service.included().count() > 1
+    }
+
     fn request(&self, token: Option<&Secret>) -> Result<Request<Bytes>, ReadError> {
         let scope = &self.settings.scope;
         let mut query = form_urlencoded::Serializer::new(String::new());
-        for (key, names) in
-            [("namespace", &scope.namespace), ("group", &scope.group), ("service", &scope.service)]
-        {
-            query.extend_pairs(names.text().map(|text| (key, text)));
-        }
+        let namespace =
+            self.settings.mapping.remote_namespace().map(str::to_owned).or(scope.namespace.text());
+        // A site that knows no lists must refuse one, and not take it for a name.
+        let service_key = if self.has_pattern_list() { "services" } else { "service" };
+        let services = Vec::from_iter(scope.service.included()).join(",");
+        query.extend_pairs(namespace.map(|text| ("namespace", text)));
+        query.extend_pairs(scope.group.text().map(|text| ("group", text)));
+        query.append_pair(service_key, &services);
         if let Some((run, revision)) = self.cursor {
             query.extend_pairs([("run", run.to_string()), ("revision", revision.to_string())]);
         }
@@ -177,11 +195,15 @@ impl Source {
         let (head, body) = Box::pin(client.send(request, IDLE_TIMEOUT)).await?.into_parts();
         if head.status != StatusCode::OK {
             let body = body.bytes(MAX_ERROR_BYTES).await.unwrap_or_default();
-            return Err(refusal(head.status, &body, token.as_ref()));
+            if head.status == StatusCode::BAD_REQUEST && self.has_pattern_list() {
+                return Err(ReadError::NoPatternLists);
+            }
+            return Err(refusal(&head, &body, token.as_ref()));
         }
         let body = tokio::time::timeout(TIMEOUT, read_body(body)).await.map_err(|_| ReadError::Endless)??;
         let scope = self.settings.scope.clone();
-        let decoding = tokio::task::spawn_blocking(move || listing::decode(&body, &scope));
+        let mapping = self.settings.mapping.clone();
+        let decoding = tokio::task::spawn_blocking(move || listing::decode(&body, &scope, &mapping));
         let decoded = decoding.await.map_err(|_| ReadError::Aborted)??;
         if decoded.listing.is_delta && self.cursor.is_none() {
             return Err(DecodeError::Foreign.into());
@@ -210,7 +232,7 @@ async fn read_body(mut body: Body) -> Result<Vec<u8>, ReadError> {
 }
 
 /// Describes an error status, with the message of a node but nothing else of the body.
-fn refusal(status: StatusCode, body: &[u8], token: Option<&Secret>) -> ReadError {
+fn refusal(head: &Parts, body: &[u8], token: Option<&Secret>) -> ReadError {
     #[derive(Deserialize)]
     struct Failure {
         message: String,
@@ -225,9 +247,16 @@ fn refusal(status: StatusCode, body: &[u8], token: Option<&Secret>) -> ReadError
         let text = muster_base::escape::line(&text);
         format!(" ({})", &text[..text.floor_char_boundary(MAX_MESSAGE_BYTES)])
     });
-    match status {
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => ReadError::Refused(message.unwrap_or_default()),
+    // Only a member's refusal shows that the site can be reached.
+    let is_from_member = head.headers.contains_key(ERROR_REASON_HEADER);
+    match head.status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN if is_from_member => {
+            ReadError::Refused(message.unwrap_or_default())
+        }
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+            ReadError::Intercepted(message.unwrap_or_default())
+        }
         StatusCode::NOT_FOUND | StatusCode::NOT_IMPLEMENTED => ReadError::NoRoute,
-        _ => ReadError::Status(status.as_u16(), message.unwrap_or_default()),
+        status => ReadError::Status(status.as_u16(), message.unwrap_or_default()),
     }
 }

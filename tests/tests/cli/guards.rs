@@ -63,6 +63,7 @@ fn a_namespace_that_cannot_be_looked_up_stops_a_write_but_not_an_undo() {
     exits(&node, 0, "instance register db 127.0.0.5:80 -n prod");
     exits(&node, 0, "service check db NONE -n prod");
     exits(&node, 0, "instance drain 127.0.0.5 --force");
+    exits(&node, 0, "site evacuate --service db --force -n prod");
     for content in ["one", "two"] {
         node.post(format!("/nacos/v1/cs/configs?tenant=prod&group=G&dataId=b&content={content}"))
             .is(200, "true");
@@ -77,6 +78,7 @@ fn a_namespace_that_cannot_be_looked_up_stops_a_write_but_not_an_undo() {
         "instance register db 127.0.0.6:80 -n Production",
         "service create web -n Production",
         "check bind TCP -n Production",
+        "site evacuate --service db --force -n Production",
         "access role grant readers Production:*:* r",
     ] {
         prints(proxy, 1, line, "cannot look up the namespace \"Production\"");
@@ -84,6 +86,7 @@ fn a_namespace_that_cannot_be_looked_up_stops_a_write_but_not_an_undo() {
     assert_eq!(json(&node, "namespace list"), before);
 
     prints(proxy, 0, "instance drain 127.0.0.5 --undo -n prod", "taken as an ID");
+    prints(proxy, 0, "site evacuate --service db --undo -n prod", "taken as an ID");
     prints(proxy, 0, "service check db --undo -n prod", "taken as an ID");
     let history =
         node.get("/nacos/v3/admin/muster/config/history?namespaceId=prod&groupName=G&dataId=b").data();
@@ -116,6 +119,13 @@ fn an_import_refuses_a_source_that_may_be_its_target() {
 }
 
 #[test]
+fn an_evacuation_without_a_plan_does_not_begin() {
+    let node = unchecked(Config::new());
+    prints(proxy_without(&node, "/evacuations/plan"), 1, "site evacuate --service db --force", "504");
+    assert_eq!(node.get("/nacos/v3/admin/muster/sites/evacuations").data(), serde_json::json!([]));
+}
+
+#[test]
 fn a_warning_that_could_not_look_says_so() {
     let node = unchecked(Config::new());
     exits(&node, 0, "instance register db 127.0.0.5:80");
@@ -123,6 +133,8 @@ fn a_warning_that_could_not_look_says_so() {
     for (route, line, expected) in [
         ("/test-check", "service check db TCP", "the new check of db could not be tried"),
         ("/sites/copies", "instance list db", "cannot list the copies from other sites"),
+        ("/sites/gaps", "site list", "the services without a copy are not known"),
+        ("/sites/evacuations", "site list", "the evacuations are not known"),
         ("/check/bindings", "namespace delete dev", "cannot tell whether a check stays bound"),
     ] {
         prints(proxy_without(&node, route), 0, line, expected);

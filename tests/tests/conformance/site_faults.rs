@@ -1,4 +1,4 @@
-//! How a node reads each kind of listing, and sites that it cannot read.
+//! How a node reads each kind of listing, sites that it cannot read, and the guards of an evacuation.
 
 use crate::common::{LONG_LIVED, TIMER_DEADLINE, listed_hosts, secs, wait_listed};
 use crate::sites::{config, expect, register_checked, reload, settings_file, wait_until_down};
@@ -8,8 +8,8 @@ use muster_tests::secrets::{MARKER, find_leak};
 use muster_tests::sites::{MockSite, status, table, url, wait_for_copies, wait_for_error, wait_until_saved};
 use muster_tests::target::HttpTarget;
 use muster_tests::tls::TlsFiles;
-use muster_tests::wait::pause;
-use muster_tests::{Node, encode};
+use muster_tests::wait::{ensure, pause};
+use muster_tests::{Node, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -60,12 +60,18 @@ fn each_kind_of_listing_changes_only_what_it_can_tell() {
     becomes([listing(false, true, &first), delta], &["127.0.1.3:80=true"], 2);
     let restarted = listing(false, false, &[service("pay", &["127.0.1.4"])]);
     becomes([restarted.clone(), restarted], &["127.0.1.3:80=true", "127.0.1.4:80=true"], 3);
+    let mut pay = service("pay", &[]);
+    pay["withdrawn"] = json!([{"ip": "127.0.1.3", "port": 80}]);
+    pay["lastResort"] = service("pay", &["127.0.1.4", "127.0.1.5"])["instances"].take();
+    let failing = listing(false, false, &[pay]);
+    becomes([failing.clone(), failing], &["127.0.1.4:80=true", "127.0.1.5:80=true"], 3);
     // The first complete delta makes the node ask for everything, which is nothing now.
     assert_eq!(becomes([listing(false, true, &[]), listing(true, true, &[])], &[], 0)["skipped"], 0);
 }
 
 /// The names of sites that [`fail`], and the cause that the node must report.
-const FAULTS: [(&str, &str); 9] = [
+const FAULTS: [(&str, &str); 10] = [
+    ("proxy", "a server that is not Muster refuses"),
     ("old", "upgrade that site"),
     ("failing", "status 500 (failed for"),
     ("cut", "the response is truncated"),
@@ -80,6 +86,7 @@ const FAULTS: [(&str, &str); 9] = [
 fn fail(site: &str, head: &str, stream: &mut TcpStream) -> io::Result<()> {
     let empty = listing(false, true, &[]);
     match site {
+        "proxy" => respond(stream, 403, r#"{"message": "Unauthorized"}"#),
         "old" => respond(stream, 404, "no such route"),
         "failing" => {
             let token = head.lines().find(|line| line.contains("Bearer")).expect("a token");
@@ -196,8 +203,13 @@ fn wrong_url_token_or_ca_is_named_and_removes_no_copy() {
     let narrow = create_key("narrow", "public:*:naming/pay-a=r");
     let serving = |scope: &str| format!("/nacos/v3/admin/muster/serving?{scope}");
     key.send("GET", &serving("namespace=public&service=pay-*")).has(200, "127.0.1.1");
-    for scope in ["namespace=public&service=*", "namespace=*&service=pay-*", "namespace=public&service=pay*"]
-    {
+    key.send("GET", &serving("namespace=public&services=pay-b,pay-a*")).has(200, "127.0.1.1");
+    for scope in [
+        "namespace=public&service=*",
+        "namespace=*&service=pay-*",
+        "namespace=public&service=pay*",
+        "namespace=public&services=pay-*,cart",
+    ] {
         assert_eq!(key.send("GET", &serving(scope)).status, 403, "{scope}");
     }
     assert_eq!(east.get(serving("namespace=public&service=pay-*")).status, 403);
@@ -228,4 +240,61 @@ fn wrong_url_token_or_ca_is_named_and_removes_no_copy() {
     }
     assert_eq!(reload(&mut west, config().append(&right)).0, Some(0));
     wait_for_copies(&west, "east", 1);
+}
+
+#[test]
+fn evacuation_needs_the_whole_scope_and_somewhere_to_go_and_survives_a_kill() {
+    let copies = listing(false, true, &[service("pay-a", &["127.0.1.1"])]);
+    let mock = MockSite::open(move |_, stream| respond(stream, 200, &copies));
+    let mut west = start_with_auth(config().append(&table("east", &[url(mock.port)])));
+    let admin = UserSession::admin(&west);
+    for name in ["pay-a", "pay-b"] {
+        let query = format!("serviceName={name}&ip=127.0.2.1&port=80{LONG_LIVED}");
+        admin.send("POST", &format!("/nacos/v1/ns/instance?{query}")).ok();
+    }
+    let path = "/nacos/v3/admin/muster/sites/evacuations";
+    let post = |user: &UserSession<'_>, action: &str, services: &[&str], force: bool| {
+        let mut body = json!({"scope": {"namespace": "public", "services": services}});
+        body.as_object_mut().unwrap().extend(force.then(|| ("force".into(), json!(true))));
+        let request = Request::new("POST", format!("{path}/{action}")).json(&body);
+        user.node.send(&request.header("Authorization", &format!("Bearer {}", user.token)))
+    };
+    let called = |user: &UserSession<'_>| {
+        let list = user.send("GET", "/nacos/v1/ns/instance/list?serviceName=pay-a").json();
+        list["hosts"][0]["ip"].as_str().unwrap_or_default().to_owned()
+    };
+    let reader = admin.create_user("reader", &[("public:*:naming/pay-*", "r")]);
+    let narrow = admin.create_user("narrow", &[("public:*:naming/pay-a", "rw")]);
+    let stranger = admin.create_user("stranger", &[("public:*:naming/cart", "rw")]);
+    eventually(TIMER_DEADLINE, || {
+        let plan = post(&reader, "plan", &["pay-*"], false).data();
+        ensure(plan["sites"] == json!(["east"]), || plan.to_string())
+    });
+    for (user, action) in [(&reader, "begin"), (&reader, "end"), (&narrow, "begin"), (&narrow, "plan")] {
+        assert_eq!(post(user, action, &["pay-a", "pay-*"], false).status, 403, "{action}");
+    }
+    post(&admin, "begin", &["!pay-b"], true).has(400, "does not start with !");
+    post(&admin, "begin", &["typo"], false).has(409, "no service in namespace=public service=typo");
+    post(&admin, "begin", &["pay-*"], false).has(409, "pay-b has nowhere to go");
+    post(&admin, "end", &["pay-*"], false).has(400, "no evacuation has exactly");
+    assert_eq!((called(&admin), admin.data(path)), ("127.0.2.1".into(), json!([])));
+
+    post(&admin, "begin", &["pay-*", "!pay-b"], false).data();
+    assert_eq!(called(&admin), "127.0.1.1");
+    assert_eq!([&narrow, &stranger].map(|user| user.data(path).as_array().unwrap().len()), [1, 0]);
+    let exported = admin.data("/nacos/v3/admin/muster/serving?namespace=public&service=pay-a");
+    assert_eq!(exported["services"][0]["evacuated"], true);
+
+    west.kill();
+    west.start_again();
+    let admin = UserSession::admin(&west);
+    let query = format!("serviceName=pay-a&ip=127.0.2.1&port=80{LONG_LIVED}");
+    admin.send("POST", &format!("/nacos/v1/ns/instance?{query}")).ok();
+    eventually(TIMER_DEADLINE, || ensure(called(&admin) == "127.0.1.1", || "it is not evacuated".into()));
+    post(&admin, "end", &["!pay-b", "pay-*"], false).data();
+    assert_eq!(called(&admin), "127.0.2.1");
+    let audit = admin.data("/nacos/v3/admin/muster/audit?size=1000");
+    let changes = audit.as_array().unwrap().iter().map(|entry| &entry["altered"][0]);
+    let changes = changes.filter(|one| one["what"] == "evacuation of namespace=public service=pay-*,!pay-b");
+    assert_eq!(Vec::from_iter(changes.map(|one| &one["is"])), [false, true], "{audit}");
 }

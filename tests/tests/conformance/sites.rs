@@ -13,6 +13,7 @@ use muster_tests::sites::{status, table, url, wait_for_copies, wait_for_error, w
 use muster_tests::target::{HttpTarget, TcpTarget};
 use muster_tests::udp::{JAVA_1_AGENT, Subscriber, hosts};
 use muster_tests::wait::ensure;
+use muster_tests::webhook::Receiver;
 use muster_tests::{Config, Grpc, Node, eventually, requests};
 use serde_json::json;
 use std::net::UdpSocket;
@@ -30,6 +31,23 @@ fn start_both(extra: &str) -> (Node, Node) {
     let east = Node::with(config().append(&table("west", &[url(port)])));
     let west = config().append(extra).append(&table("east", &[url(east.port())]));
     (Node::with(west.with_port(|| port)), east)
+}
+
+fn hook(receiver: &Receiver) -> String {
+    format!("[[hook]]\nplugin = 'webhook'\nsettings = {{ url = '{}' }}\n", receiver.url())
+}
+
+/// Waits for the first event of a kind, and asserts the end of its summary.
+#[track_caller]
+fn expect_event(receiver: &Receiver, kind: &str, summary: &str) {
+    let event = receiver.wait_for(kind);
+    assert!(event["summary"].as_str().is_some_and(|text| text.ends_with(summary)), "{event}");
+}
+
+/// Returns the value of the series about the fallback of `pay` to the east.
+fn fallback_series(node: &Node, reason: &str) -> f64 {
+    let service = r#"namespace="public",group="DEFAULT_GROUP",service="pay""#;
+    node.metric(&format!(r#"muster_service_fallback{{{service},site="east",reason="{reason}"}}"#))
 }
 
 /// Runs a command, and asserts its exit code and parts of its output, in which words have single spaces.
@@ -84,7 +102,8 @@ fn resolve_pay(node: &Node) -> Vec<u8> {
 
 #[test]
 fn subscribers_fall_back_and_return_and_each_site_spares_its_own_when_both_fail() {
-    let (west, east) = start_both("");
+    let receiver = Receiver::start();
+    let (west, east) = start_both(&hook(&receiver));
     let [here, there] = [200, 200].map(HttpTarget::open);
     let [own, copy] = [&here, &there].map(|target| format!("127.0.0.1:{}", target.port));
     register_checked(&west, &here);
@@ -112,6 +131,8 @@ fn subscribers_fall_back_and_return_and_each_site_spares_its_own_when_both_fail(
     moves_to(&copy, &|| here.set_status(503));
     wait_until_down(&west);
     assert_eq!(west.metric("muster_services_falling_back"), 1.0);
+    assert_eq!(fallback_series(&west, "failure"), 1.0);
+    expect_event(&receiver, "service.fallback", "falls back: its calls go to east");
     assert_eq!(west.metric("muster_site_copies{site=\"east\"}"), 1.0);
     assert!(west.metric("muster_site_age_seconds{site=\"east\"}") < 60.0);
     expect(&west, "instance list pay", 0, &[&own, &format!("{copy} DEFAULT east yes")]);
@@ -133,18 +154,107 @@ fn subscribers_fall_back_and_return_and_each_site_spares_its_own_when_both_fail(
     }
 
     moves_to(&own, &|| there.set_status(503));
-    wait_for_copies(&east, "west", 0);
+    expect_event(&receiver, "service.fallback-ended", "and no instance works here");
     assert_eq!(listed_hosts(&east, "pay"), [format!("{copy}=true")]);
     moves_to(&copy, &|| there.set_status(200));
     moves_to(&own, &|| here.set_status(200));
-    moves_to(&copy, &|| drop(expect(&west, &format!("instance disable pay {own}"), 0, &[])));
+    let moved = ["falls back: its calls go to east"];
+    moves_to(&copy, &|| drop(expect(&west, &format!("instance disable pay {own}"), 0, &moved)));
     moves_to(&own, &|| drop(expect(&west, &format!("instance enable pay {own}"), 0, &[])));
-    moves_to(&copy, &|| drop(expect(&west, &format!("instance deregister pay {own}"), 0, &[])));
+    moves_to(&copy, &|| drop(expect(&west, &format!("instance deregister pay {own}"), 0, &moved)));
+}
+
+#[test]
+fn evacuation_moves_the_calls_until_its_undo_and_never_lists_nothing() {
+    let receiver = Receiver::start();
+    let (mut west, east) = start_both(&hook(&receiver));
+    let [own, copy] = ["127.0.2.1:8080=true", "127.0.1.1:8080=true"];
+    register(&west, "pay", "127.0.2.1", LONG_LIVED);
+    register(&west, "pay-ledger", "127.0.2.2", LONG_LIVED);
+    register(&east, "pay", "127.0.1.1", LONG_LIVED);
+    wait_for_copies(&west, "east", 1);
+    let gap = "public/DEFAULT_GROUP/pay-ledger: 1 instance here, nowhere to go";
+    expect(&west, "site evacuate --service pay*", 1, &[gap, "nothing was evacuated"]);
+    let evacuate = "site evacuate --service pay* --service !pay-ledger";
+    expect(&west, &format!("{evacuate} --dry-run"), 0, &["Would evacuate", "1 service go to east"]);
+    let grpc = Grpc::connect(west.grpc()).set_up(SETUP);
+    assert_eq!(grpc_subscribe(&grpc, "pay"), [own]);
+
+    expect(&west, evacuate, 0, &["the calls of 1 service go to east", "--undo"]);
+    assert_eq!(listed_hosts(&west, "pay"), [copy]);
+    grpc.wait_push(TIMER_DEADLINE, "pay", &[copy]);
+    assert_eq!(listed_hosts(&west, "pay-ledger"), ["127.0.2.2:8080=true"]);
+    expect_event(&receiver, "service.fallback", "is evacuated: its calls go to east");
+    assert_eq!(fallback_series(&west, "evacuation"), 1.0);
+    let scope = "namespace=public service=pay*,!pay-ledger";
+    expect(&west, "status", 0, &[&format!("{scope} is evacuated since")]);
+    expect(&west, "site list", 0, &["pay is evacuated here; its calls go to east", scope]);
+    expect(&west, "instance drain 127.0.2.1", 0, &["its calls go to east"]);
+    expect(&west, "instance drain 127.0.2.1 --undo", 0, &[]);
+
+    // Two sites that evacuate at once keep their own callers.
+    expect(&east, "site evacuate --service pay --force", 0, &[]);
+    wait_listed(&west, "pay", TIMER_DEADLINE, &[own]);
+    wait_listed(&east, "pay", TIMER_DEADLINE, &[copy]);
+    expect(&east, "site evacuate --service pay --undo", 0, &[]);
+    wait_listed(&west, "pay", TIMER_DEADLINE, &[copy]);
+
+    grpc.clear_received();
+    expect(&west, &format!("{evacuate} --undo"), 0, &["Ended the evacuation"]);
+    assert_eq!(listed_hosts(&west, "pay"), [own]);
+    grpc.wait_push(TIMER_DEADLINE, "pay", &[own]);
+    expect_event(&receiver, "service.fallback-ended", "its calls have returned to this site");
+    assert!(!expect(&west, "status", 0, &[]).contains("evacuated"));
+
+    expect(&west, evacuate, 0, &[]);
+    west.kill();
+    west.start_again();
+    wait_for_copies(&west, "east", 1);
+    register(&west, "pay", "127.0.2.3", LONG_LIVED);
+    assert_eq!(listed_hosts(&west, "pay"), [copy]);
+}
+
+#[test]
+fn names_that_differ_at_a_site_are_reported_and_can_be_mapped() {
+    let east = Node::with(config());
+    let site = |keys: &str| {
+        let urls = [url(east.port())];
+        let service = "service = ['pay*', 'mail', '!pay-ledger']";
+        config().append(&format!("[[site]]\nname = 'east'\nurls = {urls:?}\n{service}\n{keys}\n"))
+    };
+    let mut west = Node::with(site("namespace = 'e1'"));
+    for (service, ip) in [("pay", "127.0.1.1"), ("pay-ledger", "127.0.1.2"), ("mail", "127.0.1.3")] {
+        register(&east, service, ip, &format!("&namespaceId=e1&clusterName=SH{LONG_LIVED}"));
+    }
+    register(&west, "pay", "127.0.2.1", &format!("&clusterName=HZ{LONG_LIVED}"));
+    assert_eq!(wait_for_copies(&west, "east", 2)["skipped"], 0);
+    let test = format!("site test east --config {}", settings_file(&west));
+    let mistake = ["public/DEFAULT_GROUP/pay: the site has it in the namespace e1"];
+    expect(&west, &test, 1, &mistake);
+    expect(&west, "status", 0, &mistake);
+    assert!(!expect(&west, "site list", 0, &mistake).contains("calls go to"));
+
+    let namespaces = "namespace = 'public'\nremote-namespace = 'e1'";
+    assert_eq!(reload(&mut west, site(namespaces)).0, Some(0));
+    wait_listed(&west, "mail", TIMER_DEADLINE, &["127.0.1.3:8080=true"]);
+    let lack = ["subscribers to the service cluster HZ get no copy"];
+    expect(&west, "site list", 0, &lack);
+    expect(&west, "instance disable pay 127.0.2.1:8080", 0, &lack);
+
+    assert_eq!(reload(&mut west, site(&format!("{namespaces}\nclusters = {{ SH = 'HZ' }}"))).0, Some(0));
+    eventually(TIMER_DEADLINE, || {
+        let hosts = hosts(&list(&west, "pay", "&clusters=HZ"));
+        ensure(hosts == ["127.0.1.1:8080=true"], || format!("{hosts:?}"))
+    });
+    assert!(!expect(&west, "site list", 0, &["its calls go to east"]).contains("cannot fall back"));
+    register(&west, "cart", "127.0.1.1", LONG_LIVED);
+    expect(&west, &test, 1, &["has the address of an instance of public/DEFAULT_GROUP/cart"]);
 }
 
 #[test]
 fn service_of_another_site_is_found_and_cannot_be_changed_or_passed_on() {
-    let (west, east) = start_both("[dns]\nbind = \"127.0.0.1:0\"\n");
+    let receiver = Receiver::start();
+    let (west, east) = start_both(&format!("[dns]\nbind = \"127.0.0.1:0\"\n{}", hook(&receiver)));
     let target = TcpTarget::listen("127.0.0.9:0".parse().unwrap());
     let copy = format!("127.0.0.9:{}", target.port);
     let extra = format!("&clusterName=a&weight=3{LONG_LIVED}%2Cversion%3D2");
@@ -165,6 +275,7 @@ fn service_of_another_site_is_found_and_cannot_be_changed_or_passed_on() {
     assert_eq!(services.ok("ServiceListResponse")["serviceNames"], json!(["pay"]));
     assert_eq!(grpc_subscribe(&grpc, "pay"), [format!("{copy}=true")]);
     expect(&west, "service list", 0, &["pay 0 0 0 idle east"]);
+    assert_eq!(fallback_series(&west, "absent"), 1.0);
     expect(&west, "service show pay", 1, &["has no instances here; its calls go to east"]);
     expect(&west, "service retire pay", 1, &["pay"]);
     expect(&west, "instance list pay", 0, &[&format!("{copy} a east yes 3")]);
@@ -200,6 +311,14 @@ fn service_of_another_site_is_found_and_cannot_be_changed_or_passed_on() {
     assert_eq!(west.get("/nacos/v1/ns/service/list?pageNo=1&pageSize=9").json()["doms"], json!([]));
     expect(&west, "status", 0, &["finds no working instance in the scope of the site east"]);
     expect(&west, &test, 1, &["no instance works there"]);
+
+    expect_event(&receiver, "service.down", "has lost its last copy");
+    expect(&west, "status", 0, &["public/DEFAULT_GROUP/pay is down"]);
+    assert!(west.get("/metrics").body.contains("muster_service_down{"));
+    requests::register(&east, "pay", "127.0.0.9", 80, LONG_LIVED);
+    expect_event(&receiver, "service.up", "its calls go to east");
+    assert!(!expect(&west, "status", 0, &[]).contains("is down"));
+    assert_eq!(receiver.events().len(), 2, "{:?}", receiver.events());
 }
 
 #[test]

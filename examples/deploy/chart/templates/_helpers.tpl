@@ -44,6 +44,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- range $key, $value := pick . "name" "urls" "namespace" "group" "service" "insecure" }}
 {{ $key }} = {{ toJson $value }}
 {{- end }}
+{{- with .remoteNamespace }}
+remote-namespace = {{ toJson . }}
+{{- end }}
+{{- range $remote, $own := .clusters }}
+clusters.{{ toJson $remote }} = {{ toJson $own }}
+{{- end }}
 {{- if .tokenSecret }}
 token = "secret:site-{{ .name }}"
 {{- end }}

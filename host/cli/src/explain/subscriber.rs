@@ -20,10 +20,7 @@ pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &Lis
     ];
     if !selection.sites.is_empty() {
         let sites = selection.sites.join(", ");
-        rows.push(vec![
-            "site".into(),
-            format!("no instance works here, so these are the copies from {sites}"),
-        ]);
+        rows.push(vec!["site".into(), format!("these are the copies from {sites}; see `muster site list`")]);
     }
     rows.extend(subscriber.push.map(|push| vec!["push".into(), describe_push(push.state).into()]));
     for (index, step) in selection.steps.iter().enumerate() {

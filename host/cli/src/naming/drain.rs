@@ -253,6 +253,9 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
             arguments.drain(&request, &before).await?
         };
         arguments.report(&before, &after)?;
+        for key in after.iter().map(AddressInstance::service).collect::<BTreeSet<_>>() {
+            super::site_copies::print_destination(&ServiceClient { server, key }).await;
+        }
         let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
         ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
     }

@@ -16,6 +16,7 @@ use muster_api::naming::{
     InstanceParams, InstanceState, InstanceValues, RemoveOverrides, ServiceContents, SetInstanceHealth,
 };
 use muster_api::sites::ListSiteCopies;
+use muster_base::escape;
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -170,10 +171,8 @@ pub(super) async fn observed_state(client: &ServiceClient<'_>) -> Result<Service
         && let Some(absent) = super::retire::removed(client).await?
         && let Some(state) = absent.health.state
     {
-        let calls = match &absent.fallback_sites[..] {
-            [] => String::new(),
-            sites => format!("; its calls go to {}", sites.join(", ")),
-        };
+        let calls = absent.destination.as_ref().map(|destination| format!("; {destination}"));
+        let calls = escape::line(&calls.unwrap_or_default()).into_owned();
         if super::retire::is_only_elsewhere(&absent) {
             return Err(Failure::failed(format!(
                 "service {} has no instances here{calls}. See `muster instance list {}`",
@@ -348,6 +347,7 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
         )));
     }
     print_line(&format!("Deregistered {address} from {service}."));
+    site_copies::print_destination(&client).await;
     Ok(())
 }
 
@@ -358,6 +358,7 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     client.send(&Request::patch(instance, Some(false), None, None)).await?;
     ensure_all_see(arguments, &client, instance, false).await?;
     print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
+    site_copies::print_destination(&client).await;
     Ok(())
 }
 

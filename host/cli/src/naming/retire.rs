@@ -42,6 +42,7 @@ pub(super) async fn run(service: &ServiceArgs, keep: bool) -> Result<(), Failure
         (false, false) => "until a provider registers",
     };
     print_line(&format!("Retired service {}: it is idle, not down, {condition}.", client.label()));
+    super::site_copies::print_destination(&client).await;
     Ok(())
 }
 

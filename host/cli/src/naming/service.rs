@@ -286,5 +286,6 @@ async fn delete(service: &ServiceArgs) -> Result<(), Failure> {
         failure.into()
     })?;
     print_line(&format!("Deleted service {}.", client.label()));
+    super::site_copies::print_destination(&client).await;
     Ok(())
 }

@@ -9,6 +9,7 @@ use muster_core::concern::ConcernKind;
 use muster_core::config::WildcardPattern;
 use muster_core::ids::ServiceKey;
 use muster_core::naming::ServiceState;
+use muster_core::site_views::CallDestination;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -63,6 +64,17 @@ impl Row {
         self.summary.as_ref().map_or(&[], |summary| &summary.fallback_sites)
     }
 
+    /// Names the sites that take calls, and the service clusters to which that is limited.
+    fn destination(&self) -> Option<String> {
+        let CallDestination { sites, only_clusters, except_clusters, .. } =
+            self.summary.as_ref()?.destination.as_ref()?;
+        let limits = [("only", only_clusters), ("not", except_clusters)].into_iter();
+        let limits = limits.filter(|(_, clusters)| !clusters.is_empty());
+        let limits: String =
+            limits.map(|(word, names)| [" (", word, " for ", &names.join(", "), ")"].concat()).collect();
+        Some(Vec::from_iter(sites.iter().cloned()).join(", ") + &limits)
+    }
+
     fn to_json(&self) -> Value {
         let [disabled, pending, held_back] = self.counts();
         let mut value = json!(self.item);
@@ -94,7 +106,7 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
     let has_unchecked = rows.iter().any(|row| row.unchecked() > Some(0));
     columns.extend(has_unchecked.then_some("UNCHECKED"));
     columns.push("STATE");
-    let has_fallbacks = rows.iter().any(|row| !row.fallback_sites().is_empty());
+    let has_fallbacks = rows.iter().any(|row| row.destination().is_some());
     columns.extend(has_fallbacks.then_some("CALLS GO TO"));
     let cell = |count: Option<usize>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
     let to_cells = |row: &Row| {
@@ -104,7 +116,7 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
         cells.truncate(width);
         cells.extend(has_unchecked.then(|| cell(row.unchecked())));
         cells.push(row.state().as_str().to_owned());
-        cells.extend(has_fallbacks.then(|| or_dash(row.fallback_sites().join(", "))));
+        cells.extend(has_fallbacks.then(|| or_dash(row.destination().unwrap_or_default())));
         cells
     };
     output.table(&rows.iter().map(Row::to_json).collect::<Value>(), &columns, rows.iter().map(to_cells))

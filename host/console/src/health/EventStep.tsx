@@ -9,9 +9,10 @@ import { eventDetail, eventHref, eventTitle, isRoleRejection, type NodeEvent } f
 function appearance(event: NodeEvent): [Tone, LucideIcon?] {
   const { kind } = event;
   if (isRoleRejection(event)) return ['muted'];
+  if (kind === 'service.fallback-ended') return [event.code === 'returned' ? 'good' : 'bad'];
   if (/\.(unhealthy|down|rolled-back)$/.test(kind)) return ['bad'];
   if (/\.(healthy|up|single-primary|checked)$/.test(kind)) return ['good'];
-  if (/\.(paused|proposed|no-primary|multiple-primaries|unchecked)$/.test(kind)) return ['warning'];
+  if (/\.(paused|proposed|no-primary|multiple-primaries|unchecked|fallback)$/.test(kind)) return ['warning'];
   if (/^(config|release)\./.test(kind)) return ['accent', FileCode];
   const icons: Record<string, LucideIcon> = { rollout: Puzzle, plugin: Puzzle, access: KeyRound, namespace: Layers };
   return ['muted', icons[kind.split('.')[0] ?? ''] ?? SlidersHorizontal];

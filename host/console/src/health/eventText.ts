@@ -57,6 +57,14 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s: string) => `${s} no longer lacks check results`,
     (s) => `${s} 不再缺少检查结果`,
   ),
+  'service.fallback': tr(
+    (s: string) => `${s} falls back to another site`,
+    (s) => `${s} 的调用已转到其他站点`,
+  ),
+  'service.fallback-ended': tr(
+    (s: string) => `${s} no longer falls back`,
+    (s) => `${s} 的调用不再转到其他站点`,
+  ),
   'service.changed': tr(
     (s: string) => `Settings of ${s} changed`,
     (s) => `${s} 的设置已变更`,

@@ -49,8 +49,11 @@ function hasWarning(service: Service): boolean {
 }
 
 /** Says which sites take the calls of a service. Returns an empty text if it does not fall back. */
-export function fallbackText({ fallbackSites }: Pick<Service, 'fallbackSites'>): string {
-  return fallbackSites?.length ? health.callsGoTo(fallbackSites) : '';
+export function fallbackText({ fallbackSites, destination }: Pick<Service, 'fallbackSites' | 'destination'>): string {
+  const { sites = fallbackSites, onlyClusters, exceptClusters } = destination ?? {};
+  if (!sites?.length) return '';
+  const only = onlyClusters?.length ? health.onlyClusters(onlyClusters) : '';
+  return health.callsGoTo(sites) + (exceptClusters?.length ? health.exceptClusters(exceptClusters) : only);
 }
 
 /** Returns whether a service has had no instance here, and other sites have it. */

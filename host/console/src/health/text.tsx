@@ -9,6 +9,19 @@ export const health = {
     (sites: string[]) => `Calls go to the ${sites.length === 1 ? 'site' : 'sites'} ${sites.join(', ')}`,
     (sites) => `调用已转到站点 ${sites.join('、')}`,
   ),
+  onlyClusters: tr(
+    (names: string[]) => `, only for the service cluster ${names.join(', ')}`,
+    (names) => `，仅限集群 ${names.join('、')}`,
+  ),
+  exceptClusters: tr(
+    (names: string[]) => `, but subscribers to the service cluster ${names.join(', ')} get no copy`,
+    (names) => `，但集群 ${names.join('、')} 的订阅者拿不到副本`,
+  ),
+  evacuated: tr<[string, string]>(
+    (services, namespace) => `${services} in ${namespace} is evacuated to the other sites`,
+    (services, namespace) => `命名空间 ${namespace} 中的 ${services} 已撤离到其他站点`,
+  ),
+  endEvacuation: tr('To bring the calls back, run:', '如需切回调用，请运行：'),
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),
   pending: tr('Pending', '待检查'),

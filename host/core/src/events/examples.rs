@@ -51,7 +51,13 @@ fn naming_subject(kind: EventKind) -> Subject {
     let service = ServiceKey::new(PUBLIC, DEFAULT_GROUP, NAME);
     let counts = Counts { healthy, total: 2 };
     let has_reason = cause == Some(Cause::Check) || kind == EventKind::ServiceUnchecked;
-    let reason = has_reason.then(|| Reason::new("http.status", MESSAGE));
+    let reason = match kind {
+        EventKind::ServiceFallback => Some(Reason::new("failure", "its calls go to east")),
+        EventKind::ServiceFallbackEnded => {
+            Some(Reason::new("returned", "its calls have returned to this site"))
+        }
+        _ => has_reason.then(|| Reason::new("http.status", MESSAGE)),
+    };
     if kind.as_str().starts_with("service") {
         return Subject::Service { service, counts, cause, reason, is_stop: false };
     }

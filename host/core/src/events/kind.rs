@@ -29,6 +29,10 @@ pub enum EventKind {
     ServiceUnchecked,
     /// No such instance is left.
     ServiceChecked,
+    /// The callers of a service get the instances of other sites, or now of different ones.
+    ServiceFallback,
+    /// They no longer do.
+    ServiceFallbackEnded,
     /// A service was created, updated or deleted.
     ServiceChanged,
     /// A member went down.
@@ -70,7 +74,7 @@ impl EventKind {
     pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 
     /// The kinds that a hook receives unless it selects others.
-    pub const ALERTS: [Self; 19] = [
+    pub const ALERTS: [Self; 21] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::ServiceDown,
@@ -80,6 +84,8 @@ impl EventKind {
         Self::ServiceSinglePrimary,
         Self::ServiceUnchecked,
         Self::ServiceChecked,
+        Self::ServiceFallback,
+        Self::ServiceFallbackEnded,
         Self::MemberDown,
         Self::MemberUp,
         Self::RolloutPaused,
@@ -108,6 +114,8 @@ impl EventKind {
             Self::ServiceSinglePrimary => "service.single-primary",
             Self::ServiceUnchecked => "service.unchecked",
             Self::ServiceChecked => "service.checked",
+            Self::ServiceFallback => "service.fallback",
+            Self::ServiceFallbackEnded => "service.fallback-ended",
             Self::ServiceChanged => "service.changed",
             Self::MemberDown => "member.down",
             Self::MemberUp => "member.up",

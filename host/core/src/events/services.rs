@@ -67,6 +67,11 @@ impl ServiceTracker {
         track.start(now, track.state());
     }
 
+    /// Returns whether a service existed when it was last observed.
+    pub fn knows(&self, service: &ServiceKey) -> bool {
+        self.services.contains_key(service)
+    }
+
     /// Returns whether this member's data was last recorded as current.
     pub const fn is_current(&self) -> bool {
         !self.is_behind

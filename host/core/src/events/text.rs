@@ -73,6 +73,11 @@ impl Event {
             EventKind::ServiceSinglePrimary => "has one primary again",
             EventKind::ServiceUnchecked => "has a health check that gives no verdicts",
             EventKind::ServiceChecked => "no longer has a health check without verdicts",
+            EventKind::ServiceFallback if self.reason().is_some_and(|one| one.code() == "evacuation") => {
+                "is evacuated"
+            }
+            EventKind::ServiceFallback => "falls back",
+            EventKind::ServiceFallbackEnded => "no longer falls back",
             EventKind::MemberDown => "is down",
             EventKind::MemberUp => "is up again",
             EventKind::MemberDiverged => "differs from the others",

@@ -11,6 +11,7 @@ use crate::events::InstanceOutage;
 use crate::ids::{ServiceKey, ServiceKeySet, ServiceMap};
 use crate::instance::Cause;
 use crate::naming::ServiceState;
+use crate::site_views::CallDestination;
 use crate::time::Millis;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -176,7 +177,9 @@ impl<'a> Grouper<'a> {
                 down,
                 healthy,
                 fallback_sites: (self.situation.services.get(key))
-                    .map(|one| one.snapshot.fallback_sites())
+                    .and_then(|one| CallDestination::of(&one.snapshot))
+                    .filter(|to| to.only_clusters.is_empty() && to.except_clusters.is_empty())
+                    .map(|to| Vec::from_iter(to.sites))
                     .unwrap_or_default(),
             });
         let keys = counts.into_keys().cloned().collect();

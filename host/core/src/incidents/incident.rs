@@ -71,7 +71,7 @@ pub struct AffectedService {
     pub down: usize,
     /// Its working instances.
     pub healthy: usize,
-    /// The other sites that take its calls.
+    /// The other sites that take all its calls.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fallback_sites: Vec<String>,
 }

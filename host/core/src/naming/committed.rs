@@ -60,6 +60,12 @@ impl Naming {
                 self.checks.follow_primary(now, self.registry.view(&service), record);
                 self.mark_changed(&service);
             }
+            (RowKey::Evacuation(id), row) => {
+                self.replace_evacuation(
+                    id,
+                    if let Some(Row::Evacuation(row)) = row { Some(*row) } else { None },
+                );
+            }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // The rows of plugins and labels are never removed, and the others do not concern naming.
             _ => {}

@@ -10,6 +10,7 @@ use crate::persist::Labels;
 use crate::plugin::{PluginKind, Target};
 use crate::rollout::DesiredPlugin;
 use crate::service::CheckerSettings;
+use crate::sites::Evacuation;
 use crate::switches::Switches;
 use crate::time::Millis;
 use arcstr::ArcStr;
@@ -122,6 +123,10 @@ pub enum Effect {
     Loaded,
     /// Publish new check rules and bindings to readers.
     CheckRules(Arc<CheckRules>),
+    /// Publish the evacuations to readers.
+    Evacuations(Arc<Vec<Evacuation>>),
+    /// Read the other sites at once, because own instances have failed.
+    ReadSites,
     /// Publish new switches to readers.
     Switches(Arc<Switches>),
     /// The cluster's desired state of a plugin changed.

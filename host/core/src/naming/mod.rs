@@ -15,6 +15,7 @@ mod effect;
 mod fitness;
 mod health;
 mod last_contact;
+mod listing;
 mod lists;
 mod options;
 mod outage;
@@ -43,13 +44,15 @@ pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId, WriteKind};
 pub use fitness::ISOLATION_GRACE;
+pub use listing::ListingCursor;
 pub use lists::calls::{Calls, DecidedInstance, Decision, Replacements};
-pub use lists::fallback::SiteInstance;
+pub use lists::fallback::{FallbackReason, SUBSCRIBER_QUERY, SiteInstance};
 pub use lists::push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use lists::query::{
     ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace, ThresholdCheck,
 };
-pub use lists::snapshot::{CheckNotes, ServiceSnapshot, SiteInstances};
+pub use lists::snapshot::copies::SiteInstances;
+pub use lists::snapshot::{CheckNotes, ServiceSnapshot};
 pub use lists::times::ListTimes;
 pub use options::{NamingOptions, RESTART_HOLD};
 pub use outage::{OUTAGE_MEMORY, OutageOutcome, OutageReport, ServiceOutage};
@@ -59,6 +62,7 @@ pub use reports::causes::{CauseKind, InstanceCause};
 pub use reports::census::{ClientUsage, SubscribedApplications};
 pub use reports::comparison::{BindingCoverage, CoveredInstance};
 pub use reports::drain::UnfitReplacements;
+pub use reports::evacuation::{EvacuationOutlook, Shortfall};
 pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress, ServerStatus};
 pub use reports::registrations::{RegisteredService, Registrations};
 pub use reports::summary::{HealthSummary, ServiceStatus};
@@ -67,7 +71,7 @@ pub use retention::imported::{ImportLifetime, ImportSummary, InstanceImportError
 pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
 pub use service_state::{HealthCounts, ServiceState};
 pub use services::DeleteServiceError;
-pub use sites::{ListingCursor, SiteUpdate};
+pub use sites::SiteUpdate;
 pub use writes::{BackgroundWrite, GroupRole, VERDICT_BACKLOG, WriteCounts};
 
 use crate::cluster::fitness::Fitness;
@@ -129,6 +133,8 @@ pub struct Naming {
     /// By [`WriteKind`].
     write_executors: [writes::WriteExecutor; 2],
     drains: drains::Drains,
+    fallbacks: sites::Fallbacks,
+    departures: listing::Departures,
     repeats: clients::repeats::RepeatedRegistrations,
     clean_at: Option<Millis>,
     /// The empty services that the running cleanup has yet to look at.
@@ -179,6 +185,8 @@ impl Naming {
             write_executors: Default::default(),
             ending_overrides: BTreeMap::new(),
             drains: drains::Drains::default(),
+            fallbacks: sites::Fallbacks::default(),
+            departures: listing::Departures::default(),
             repeats: Default::default(),
             clean_at: None,
             to_clean: Vec::new(),
@@ -211,7 +219,7 @@ impl Naming {
         let suspects = self.retention.replacements.inquire_at;
         let all =
             [timer, push, imported, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];
-        all.iter().flatten().copied().min()
+        all.into_iter().flatten().chain(self.fallbacks.next_deadline()).min()
     }
 
     /// Runs all timers that are due.
@@ -227,6 +235,8 @@ impl Naming {
         self.checks.tick(now, &mut self.registry);
         self.housekeeping(now);
         self.release(now);
+        self.release_departures(now);
+        self.publish_fallbacks();
         self.expire_imported(now);
         self.distro_due(now);
         self.suspects_due(now);
@@ -256,10 +266,11 @@ impl Naming {
         };
         let instances = self.registry.list(service, corrections);
         let snapshot = instances.map(|instances| {
+            let fallback = self.fallback(now, service, &instances);
             let imported = &self.registry.last_known.imported;
             let notes =
                 self.checks.notes(service).with_linked(imported.current(service), imported.expiring(service));
-            let notes = notes.with_fallback(self.fallback(service));
+            let notes = notes.with_fallback(fallback, self.fallbacks.is_evacuated(service));
             self.registry.snapshot(service, instances, notes, self.revision)
         });
         if snapshot.as_ref().is_some_and(|snapshot| snapshot.metadata.is_some()) {
@@ -292,6 +303,7 @@ impl Naming {
         let known = RegistryKnowledge { is_loaded: self.is_loaded(), absence_expiry };
         self.checks.review_primaries(now, &self.registry, known);
         self.checks.take_effects(now, &mut self.effects);
+        self.effects.extend(std::mem::take(&mut self.fallbacks.is_read_due).then_some(Effect::ReadSites));
         self.announce_writes();
         self.announce_reload();
         self.sync(now);

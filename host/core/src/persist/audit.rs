@@ -173,6 +173,7 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
             _ => return None,
         },
         RowKey::Primary(service) => format!("primary of service {service}"),
+        RowKey::Evacuation(id) => format!("evacuation of {id}"),
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
@@ -203,7 +204,8 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
 fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     let text = match row {
-        None | Some(Row::Text(_)) => return all,
+        // The entry itself has the scope, the time and the user of an evacuation.
+        None | Some(Row::Text(_) | Row::Evacuation(_)) => return all,
         Some(Row::Access(row)) => match &**row {
             AccessRow::TokenSecret(_) => return all,
             row => serde_json::to_string(row),

@@ -49,6 +49,7 @@ use crate::plugin::PluginKind;
 use crate::primary::{PrimaryOp, StoredRecord, v1};
 use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
+use crate::sites::{Evacuation, EvacuationScope};
 use crate::switches::Switches;
 use crate::time::Millis;
 use config::Origin;
@@ -125,6 +126,8 @@ pub enum RowKey {
     CheckBinding(String),
     /// The recorded primary of a service.
     Primary(ServiceKey),
+    /// An evacuation, by [`EvacuationScope::id`].
+    Evacuation(String),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -157,6 +160,7 @@ impl RowKey {
             | Self::Overlay(..)
             | Self::CheckBinding(_)
             | Self::Primary(_)
+            | Self::Evacuation(_)
             | Self::Plugin(..) => RowFamily::Naming,
             Self::Config(_)
             | Self::ConfigContent(..)
@@ -245,6 +249,8 @@ pub enum Row {
     CheckBinding(Box<StoredBinding>),
     /// In [`RowKey::Primary`].
     Primary(Box<StoredRecord>),
+    /// In [`RowKey::Evacuation`].
+    Evacuation(Box<Evacuation>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -566,6 +572,10 @@ pub enum Command {
     },
     /// Replaces overlays and removes services, each only if it is as expected.
     ReplaceUnchanged(Box<UnchangedRows>),
+    /// Begins an evacuation, unless there is one with its scope.
+    Evacuate(Box<Evacuation>),
+    /// Ends the evacuation with this scope, if there is one.
+    EndEvacuation(Box<EvacuationScope>),
 }
 
 /// The command level of this release.
@@ -712,6 +722,15 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::replace_drain(rows, (service, metadata_id), Some(*at), None)?
         }
         Command::ReplaceUnchanged(batch) => unchanged::replace(rows, batch)?,
+        Command::Evacuate(evacuation) => {
+            let key = RowKey::Evacuation(evacuation.scope.id());
+            let is_new = rows.get(&key)?.is_none();
+            is_new.then(|| put(key, Row::Evacuation(evacuation.clone()))).into_iter().collect()
+        }
+        Command::EndEvacuation(scope) => {
+            let key = RowKey::Evacuation(scope.id());
+            rows.get(&key)?.map(|_| remove(key)).into_iter().collect()
+        }
         Command::BatchMetadata { service, metadata_ids, edit } => {
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }

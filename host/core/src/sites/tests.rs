@@ -19,7 +19,9 @@ fn site() -> Site {
 }
 
 fn ports(site: &Site) -> [Vec<u16>; 2] {
-    ["a", "b"].map(|name| site.instances_of(&key(name)).into_iter().flatten().map(|one| one.port).collect())
+    ["a", "b"].map(|name| {
+        site.get(&key(name)).into_iter().flat_map(SiteService::instances).map(|one| one.port).collect()
+    })
 }
 
 #[test]
@@ -45,8 +47,11 @@ fn each_kind_of_listing_changes_what_it_can_tell() {
 fn site_is_silent_after_a_minute_and_loses_its_copies_after_an_hour() {
     let mut site = site();
     let mut at = |seconds| (site.review(Millis::from_secs(seconds)).len(), site.is_silent(), site.counts().1);
-    let seen = [59, 60, 3_599, 3_600, 3_601].map(&mut at);
-    assert_eq!(seen, [(0, false, 3), (2, true, 3), (0, true, 3), (2, true, 0), (0, true, 0)]);
+    let seen = [9, 10, 59, 60, 3_599, 3_600, 3_601].map(&mut at);
+    assert_eq!(
+        seen,
+        [(0, false, 3), (2, false, 3), (0, false, 3), (2, true, 3), (0, true, 3), (2, true, 0), (0, true, 0)]
+    );
 }
 
 #[test]

@@ -15,12 +15,13 @@ use std::sync::LazyLock;
 const LOCAL_FIELDS: [&str; 6] = ["healthy", "total", "cause", "code", "message", "version"];
 
 /// Groups of kinds in which an event outdates the earlier ones about its subject.
-const STATES: [&[EventKind]; 6] = [
+const STATES: [&[EventKind]; 7] = [
     &[EventKind::InstanceUnhealthy, EventKind::InstanceHealthy],
     &[EventKind::InstanceAdded, EventKind::InstanceRemoved],
     &[EventKind::ServiceDown, EventKind::ServiceUp],
     &[EventKind::ServiceNoPrimary, EventKind::ServiceMultiplePrimaries, EventKind::ServiceSinglePrimary],
     &[EventKind::ServiceUnchecked, EventKind::ServiceChecked],
+    &[EventKind::ServiceFallback, EventKind::ServiceFallbackEnded],
     &[EventKind::MemberDown, EventKind::MemberUp],
 ];
 

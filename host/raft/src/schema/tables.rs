@@ -116,6 +116,7 @@ const ITEM_BASE: u8 = 26;
 const IMPORT_MARK: u8 = 27;
 const CHECK_BINDING: u8 = 28;
 const PRIMARY: u8 = 29;
+const EVACUATION: u8 = 30;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -171,6 +172,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::ItemBase(name) => with_part(vec![ITEM_BASE], name),
         RowKey::CheckBinding(id) => with_part(vec![CHECK_BINDING], id),
         RowKey::Primary(service) => service_key(PRIMARY, service),
+        RowKey::Evacuation(id) => with_part(vec![EVACUATION], id),
         RowKey::ImportMark(service, address) => with_part(service_key(IMPORT_MARK, service), address),
     }
 }
@@ -224,7 +226,8 @@ pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>>
     prefix_range(namespace.into_iter().fold(vec![HISTORY], with_part))
 }
 
-/// Returns the first key after the rows of the naming state, apart from [`check_bindings`] and [`primaries`].
+/// Returns the first key after the rows of the naming state, apart from [`check_bindings`], [`primaries`] and
+/// [`evacuations`].
 pub(crate) const fn naming_end() -> &'static [u8] {
     &[CONFIG]
 }
@@ -237,6 +240,11 @@ pub(crate) fn check_bindings() -> Range<Vec<u8>> {
 /// Returns the key range of all recorded primaries.
 pub(crate) fn primaries() -> Range<Vec<u8>> {
     vec![PRIMARY]..vec![PRIMARY + 1]
+}
+
+/// Returns the key range of all evacuations.
+pub(crate) fn evacuations() -> Range<Vec<u8>> {
+    vec![EVACUATION]..vec![EVACUATION + 1]
 }
 
 /// Returns the key range of all instances.
@@ -296,6 +304,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         WAITING_CHANGES => RowKey::WaitingChanges(take_config(&mut rest)?),
         ITEM_BASE => RowKey::ItemBase(take_part(&mut rest)?),
         CHECK_BINDING => RowKey::CheckBinding(take_part(&mut rest)?),
+        EVACUATION => RowKey::Evacuation(take_part(&mut rest)?),
         PRIMARY => RowKey::Primary(take_service(&mut rest)?),
         IMPORT_MARK => RowKey::ImportMark(take_service(&mut rest)?, take_part(&mut rest)?),
         _ => return None,
@@ -483,6 +492,7 @@ mod tests {
             (service(), part()).prop_map(|(service, address)| RowKey::ImportMark(service, address)),
             part().prop_map(RowKey::CheckBinding),
             service().prop_map(RowKey::Primary),
+            part().prop_map(RowKey::Evacuation),
         ]
     }
 

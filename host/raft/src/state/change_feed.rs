@@ -1,6 +1,8 @@
 //! Delivers rows and their changes to the rest of the node.
 
-use crate::schema::tables::{ROWS, check_bindings, instances, naming_end, observed_ranges, primaries};
+use crate::schema::tables::{
+    ROWS, check_bindings, evacuations, instances, naming_end, observed_ranges, primaries,
+};
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
 use muster_core::persist::{RowChange, RowFamily, RowKey};
@@ -94,16 +96,16 @@ impl ChangeFeed {
             Some(_) => rows.range::<&[u8]>(end..naming_end())?,
             None => rows.range::<&[u8]>(end..)?,
         };
+        // Without an observer, `after` has these.
+        let further = |keys: std::ops::Range<Vec<u8>>| {
+            let range = rows.range::<&[u8]>(keys.start.as_slice()..keys.end.as_slice());
+            range.map(|range| range.filter(|_| self.observer.is_some()))
+        };
         // Bindings come first, or the stored verdicts would seem to have no check.
-        // Without an observer, `after` has them.
-        let bindings = check_bindings();
-        let bindings = rows.range::<&[u8]>(bindings.start.as_slice()..bindings.end.as_slice())?;
-        let bindings = bindings.filter(|_| self.observer.is_some());
+        let first = further(check_bindings())?.chain(further(evacuations())?);
         // Primaries come last, or their servers would seem to be deregistered.
-        let primaries = primaries();
-        let primaries = rows.range::<&[u8]>(primaries.start.as_slice()..primaries.end.as_slice())?;
-        let primaries = primaries.filter(|_| self.observer.is_some());
-        send_in_batches(bindings.chain(before).chain(instances).chain(after).chain(primaries), send_batch)
+        let last = further(primaries())?;
+        send_in_batches(first.chain(before).chain(instances).chain(after).chain(last), send_batch)
     }
 
     /// Sends all existing rows to the observer.

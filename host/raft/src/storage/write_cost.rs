@@ -71,6 +71,8 @@ fn steers_calls(command: &Command) -> bool {
                 | Command::Primary { .. }
                 | Command::Drain { .. }
                 | Command::EndDrain { .. }
+                | Command::Evacuate(_)
+                | Command::EndEvacuation(_)
                 | Command::ReplaceUnchanged(_)
         ),
     }

@@ -118,9 +118,10 @@ async fn export_has_one_line_per_row() {
         "migration-base",
         "proposal",
         "primary",
+        "evacuation",
     ];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 17);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 18);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
@@ -193,7 +194,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, DataFileProblemKind::Damage, &["row Primary", "Sidecar"]);
+    assert_finding(&row, DataFileProblemKind::Damage, &["row Evacuation", "Sidecar"]);
     assert_finding(
         &row,
         DataFileProblemKind::Damage,

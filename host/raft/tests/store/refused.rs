@@ -170,6 +170,6 @@ async fn undecodable_row_is_rejected() {
     drop(database);
     let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Undecodable { .. }), "{error:?}");
-    assert!(error.to_string().contains("row Primary"), "{error}");
+    assert!(error.to_string().contains("row Evacuation"), "{error}");
     assert!(error.to_string().contains("Sidecar"), "{error}");
 }

@@ -15,6 +15,7 @@ use muster_core::persist::{
     RowKey,
 };
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
+use muster_core::sites::{Evacuation, EvacuationScope};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use muster_raft::backup::FileChunk;
 use muster_raft::offline::RestoreObserver;
@@ -112,6 +113,11 @@ pub(crate) fn one_of_each() -> Vec<Command> {
     let settings = ClusterSettings { check_port: 9000, ..ClusterSettings::default() };
     let selector =
         Selector::Label { expression: "CONSUMER.label.A=PROVIDER.label.A".into(), labels: vec!["A".into()] };
+    let evacuated = |name: &str| EvacuationScope {
+        namespace: "dev".into(),
+        group: "*".into(),
+        services: vec![name.into()],
+    };
     let migration = |change| Command::Migration { change: Box::new(change), at: Millis(5) };
     let tcp = r#"{"max":5001,"min":501,"factor":0.3333333333333333}"#;
     vec![
@@ -289,6 +295,13 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::Drain { service: orders(), metadata_id: id(), at: Millis(6) },
         Command::EndDrain { service: orders(), metadata_id: id(), at: Millis(6) },
         Command::Drain { service: orders(), metadata_id: id(), at: Millis(7) },
+        Command::Evacuate(Box::new(Evacuation {
+            scope: evacuated("pay-*"),
+            since: Millis(8),
+            user: Some("dana".into()),
+        })),
+        Command::Evacuate(Box::new(Evacuation { scope: evacuated("cart"), since: Millis(8), user: None })),
+        Command::EndEvacuation(Box::new(evacuated("cart"))),
         Command::ReplaceUnchanged(Box::new(muster_core::persist::UnchangedRows {
             overlays: vec![muster_core::persist::OverlayReplacement {
                 service: orders(),

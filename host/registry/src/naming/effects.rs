@@ -92,6 +92,8 @@ impl EffectExecutors {
                     self.desired.put((kind, name), *desired);
                 }
                 Effect::CheckRules(rules) => self.published.set_check_rules(rules),
+                Effect::Evacuations(all) => self.published.set_evacuations(all),
+                Effect::ReadSites => self.published.request_site_reads(),
                 Effect::Labels(labels) => self.desired.set_labels(labels),
                 Effect::Push { since, snapshot, to } => {
                     self.pushers.iter().for_each(|pusher| pusher.push(since, snapshot.clone(), to.clone()));
@@ -129,8 +131,7 @@ impl EffectExecutors {
         let [existed, exists] = snapshots
             .each_ref()
             .map(|one| one.as_deref().is_some_and(ServiceSnapshot::has_instances_anywhere));
-        // Events are those that the service would have without sites.
-        let [old, new] = snapshots.map(|snapshot| snapshot.filter(|snapshot| snapshot.exists_here()));
+        let [old, new] = snapshots;
         if old.is_some() || new.is_some() || !lost.is_empty() {
             self.published.updates().record(service, new, lost);
         }

@@ -11,11 +11,13 @@ use muster_core::ServiceKey;
 use muster_core::health::CheckRules;
 use muster_core::ids::{PassThroughHasher, ServiceKeySet};
 use muster_core::naming::ServiceSnapshot;
+use muster_core::sites::Evacuation;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
 
 /// Maximum number of changed services that wait to be stored, as they do while the disk hangs.
 /// Beyond it, all count as changed.
@@ -31,6 +33,8 @@ pub struct PublishedServices {
     /// The services that have changed since they were last stored; `None` means all.
     unsaved: Mutex<Option<ServiceKeySet>>,
     check_rules: ArcSwap<CheckRules>,
+    evacuations: ArcSwap<Vec<Evacuation>>,
+    site_reads: watch::Sender<()>,
     updates: ServiceUpdates,
     is_reloading: AtomicBool,
 }
@@ -81,6 +85,24 @@ impl PublishedServices {
     /// Replaces those rules.
     pub(crate) fn set_check_rules(&self, rules: Arc<CheckRules>) {
         self.check_rules.store(rules);
+    }
+
+    /// Returns the evacuations, sorted by scope.
+    pub fn evacuations(&self) -> Arc<Vec<Evacuation>> {
+        self.evacuations.load_full()
+    }
+
+    pub(super) fn set_evacuations(&self, evacuations: Arc<Vec<Evacuation>>) {
+        self.evacuations.store(evacuations);
+    }
+
+    /// Returns a receiver that changes whenever the other sites must be read at once.
+    pub fn site_reads(&self) -> watch::Receiver<()> {
+        self.site_reads.subscribe()
+    }
+
+    pub(super) fn request_site_reads(&self) {
+        self.site_reads.send_replace(());
     }
 
     /// Returns the current snapshot of a service.

@@ -12,6 +12,7 @@ mod migration;
 mod openapi;
 mod overview;
 mod raft;
+mod site_gaps;
 mod status;
 mod unavailable;
 mod web;
@@ -81,6 +82,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     // Every caller may list namespaces. The route filters each of its parts.
     overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));
     overview::incident_routes(&mut table.scope(&states.overview, ResourceKind::Services));
+    site_gaps::routes(&mut table.scope(&states.overview, ResourceKind::Services));
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
     let configs = states.configs.configs().clone();
     let access = (*states.access).clone();

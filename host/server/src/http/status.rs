@@ -3,7 +3,7 @@
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::{add_migration, verdict, warn_of_unknown_services};
+use crate::survey::health::{add_evacuations, add_migration, verdict, warn_of_unknown_services};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_api::migration::MigrationSummary;
 use muster_api::overview::ProblemCode;
@@ -62,14 +62,17 @@ async fn health(call: &Call<'_>, is_brief: bool) -> ClusterHealth {
     }
     if call.app.status.data_loaded.failure().is_none() {
         let rules = call.app.rules.clone();
+        let sites = call.app.surveyor.collector.sites();
         // It fails only during shutdown.
-        let mut warnings = tokio::task::spawn_blocking(move || rules.warnings()).await.unwrap_or_default();
+        let mut warnings =
+            tokio::task::spawn_blocking(move || rules.warnings(&sites)).await.unwrap_or_default();
         let caller = call.identify().await.unwrap_or_default();
         // It comes first, because a long list is cut off.
         warnings.splice(..0, call.app.rules.access.key_expiry_warnings(&caller));
         health.warning_count += warnings.len();
         health.warnings.extend(warnings);
     }
+    add_evacuations(&mut health, &call.app.services.published().evacuations());
     if let Some(migration) = call.app.configs.migration().current() {
         add_migration(&mut health, MigrationSummary::new(&migration, call.app.surveyor.clock.date()));
     }

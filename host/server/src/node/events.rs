@@ -51,7 +51,9 @@ pub(super) async fn start_hooks(
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
     let store = context.store.clone();
     let services = registry.services.clone();
+    let counted = services.clone();
     let sources = Sources {
+        subscribed: Box::new(move |keys| Box::pin(survey::subscribed(counted.clone(), keys))),
         peer_outages: Box::new(move || Box::pin(survey::peer_outages(services.clone()))),
         read_barrier: Box::new(move || {
             let store = store.clone();
@@ -100,7 +102,7 @@ impl ObservedServices for RegistryServices {
     }
 
     fn all(&self) -> Vec<Arc<ServiceSnapshot>> {
-        self.0.published().snapshots(ServiceSnapshot::exists_here)
+        self.0.published().snapshots(|_| true)
     }
 
     fn take_updates(&self) -> UpdateBatch {

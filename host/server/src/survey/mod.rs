@@ -11,6 +11,7 @@ pub(crate) mod problem;
 pub(crate) mod rules;
 pub(crate) mod services;
 pub(crate) mod settings_rules;
+pub(crate) mod site_gaps;
 mod stale;
 mod timeline;
 pub(crate) mod unchecked;

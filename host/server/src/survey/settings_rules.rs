@@ -1,7 +1,9 @@
 //! Warns of rules that cannot work as they were written.
 
+use super::site_gaps;
 use muster_access::AccessControl;
 use muster_api::members::CodedFinding;
+use muster_api::sites::SiteStatus;
 use muster_config::ConfigService;
 use muster_core::scope::{RuleScope, ScopeTarget};
 use muster_core::unmatched::{Inventory, Unmatched};
@@ -22,10 +24,16 @@ fn warning(code: &str, what: String, advice: impl Into<String>) -> CodedFinding 
 }
 
 impl RuleChecker {
-    /// Returns the warnings, in time linear in the number of services and configurations.
-    pub(crate) fn warnings(&self) -> Vec<CodedFinding> {
+    /// Returns the warnings, in time linear in the number of services and configurations; with `sites`, also
+    /// in that of instances.
+    pub(crate) fn warnings(&self, sites: &[SiteStatus]) -> Vec<CodedFinding> {
         let settings = self.settings.load_full();
         let mut warnings = Vec::new();
+        if !sites.is_empty() {
+            let services = self.binder.naming.published().snapshots(|_| true);
+            let gaps = site_gaps::of_sites(&settings.sites, sites, &services);
+            warnings.extend(gaps.iter().filter_map(site_gaps::warning));
+        }
         let mut filters = Vec::new();
         for (rule, position) in settings.config.approval.0.iter().zip(1..) {
             if !self.access.is_role_assigned(&rule.approvers) {

@@ -4,6 +4,7 @@ import type { Schemas } from '../../api/client';
 import { useOverview } from '../../api/overview';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
+import { Evacuations } from '../../health/Evacuations';
 import { ProblemList } from '../../health/ProblemList';
 import { useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
@@ -25,6 +26,7 @@ function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
     <>
       <Headline overview={overview} />
       <Unanswered members={overview.missingMembers} />
+      {overview.services && <Evacuations />}
       {incident && (
         <Card flush>
           <Incident incident={incident} worst={overview.incident} isHeadline />

@@ -34,6 +34,11 @@ function PrimaryNotice({ service }: { service: Schemas['ServiceSummary'] }): JSX
   );
 }
 
+function fallbackCause(service: Schemas['ServiceSummary']): string {
+  if (service.destination?.reason === 'evacuation') return t.evacuated;
+  return isOnlyElsewhere(service) ? t.onlyElsewhere : t.fallsBack;
+}
+
 /** Names the problems that a list of healthy instances would hide. */
 export function ServiceNotices({ service }: { service: Schemas['ServiceSummary'] }): JSX.Element {
   const history = <a href={hrefWith({ tab: 'history', instance: null })}>{t.showChanges}</a>;
@@ -41,10 +46,10 @@ export function ServiceNotices({ service }: { service: Schemas['ServiceSummary']
   const { serviceName, subscribers, total } = service;
   return (
     <>
-      {!!service.fallbackSites?.length && (
+      {!!fallbackText(service) && (
         <Notice tone="accent">
           <strong>{fallbackText(service)}</strong>
-          <div>{isOnlyElsewhere(service) ? t.onlyElsewhere : t.fallsBack}</div>
+          <div>{fallbackCause(service)}</div>
         </Notice>
       )}
       {lacksInstances(service) && (

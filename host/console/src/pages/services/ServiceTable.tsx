@@ -54,7 +54,7 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
   const history = useApi('/v3/admin/muster/history/services', { service, transitions: 5 }, options).data;
   const strips = new Map(history?.items.map((item) => [serviceKey(item), item]));
   const isOneNamespace = useNamespace() !== undefined;
-  const hasProblems = useMemo(() => rows.some((row) => needsAttention(row) || row.fallbackSites?.length), [rows]);
+  const hasProblems = useMemo(() => rows.some((row) => needsAttention(row) || !!row.destination), [rows]);
   return (
     <Table
       label={pageTitles.services}

@@ -21,8 +21,12 @@ export const t = {
   startProviders: tr('Start its providers.', '请启动它的提供者。'),
   enableInstance: tr('Enable an instance, or give it a weight.', '请上线一个实例，或为它设置权重。'),
   fallsBack: tr(
-    'No instance works here. The calls return as soon as one does.',
-    '本站点没有可用的实例。一旦有实例恢复，调用就会切回。',
+    'Too few instances work here. The calls return when enough of them do.',
+    '本站点可用的实例不足。实例恢复后，调用就会切回。',
+  ),
+  evacuated: tr(
+    'The service is evacuated. The calls return when the evacuation ends.',
+    '该服务已撤离。撤离结束后，调用就会切回。',
   ),
   onlyElsewhere: tr('The service has no instance here.', '本站点没有该服务的实例。'),
   copiesFrom: tr(

@@ -98,10 +98,20 @@ pub(super) struct Resumption {
     pub reported: Vec<ServiceKey>,
 }
 
+/// The loss of the last copy from other sites, by a service that has no instance here.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CopyLoss {
+    at: Millis,
+    /// Whether `service.down` was sent for it.
+    pub is_reported: bool,
+}
+
 /// The open outages that this member knows of.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ServiceOutages {
     open: ServiceMap<ServiceOutage>,
+    /// Each member reads the sites by itself, so these are not shared.
+    pub lost_copies: ServiceMap<CopyLoss>,
     /// The recently deleted namespaces, with the time of their deletion.
     deleted: HashMap<Box<str>, Millis>,
     /// Those of the previous process, until the other members have been asked for later ones.
@@ -128,6 +138,13 @@ impl ServiceOutages {
         match ServiceState::of(now, counts, self.open.get(service), is_subscribed, is_current) {
             ServiceState::Down if self.is_deleted(service) => ServiceState::Idle,
             state => state,
+        }
+    }
+
+    /// Records that no instance of a service is left at any site.
+    pub(super) fn lose_copies(&mut self, at: Millis, service: &ServiceKey) {
+        if self.lost_copies.len() < MAX_EMPTY_SERVICES {
+            self.lost_copies.insert(service.clone(), CopyLoss { at, is_reported: false });
         }
     }
 
@@ -280,6 +297,7 @@ impl ServiceOutages {
 
     pub(super) fn delete_namespace(&mut self, now: Millis, namespace: &str) {
         self.open.retain(|service, _| service.namespace() != namespace);
+        self.lost_copies.retain(|service, _| service.namespace() != namespace);
         self.deleted.insert(namespace.into(), now);
     }
 
@@ -290,6 +308,7 @@ impl ServiceOutages {
     pub(super) fn expire(&mut self, now: Millis) {
         self.deleted.retain(|_, at| now.since(*at) < NAMESPACE_GRACE);
         self.open.retain(|_, outage| outage.emptied_at.is_none_or(|at| now.since(at) < EMPTY_LIFETIME));
+        self.lost_copies.retain(|_, loss| now.since(loss.at) < EMPTY_LIFETIME);
         if self.open.len() > MAX_EMPTY_SERVICES {
             let empty = self.open.iter().filter_map(|(key, outage)| Some((outage.emptied_at?, key.clone())));
             let mut empty: Vec<_> = empty.collect();
@@ -304,6 +323,7 @@ impl ServiceOutages {
     pub(super) fn shift(&mut self, offset: i64) {
         self.open.values_mut().for_each(|outage| outage.shift(offset));
         let times = self.deleted.values_mut().chain([&mut self.followed_since, &mut self.current_at]);
+        let times = times.chain(self.lost_copies.values_mut().map(|loss| &mut loss.at));
         times.for_each(|time| *time = time.shifted(offset));
     }
 
@@ -328,7 +348,17 @@ impl ServiceStates {
     /// Returns the state of a service.
     pub fn of(&self, service: &ServiceSnapshot, is_subscribed: bool) -> ServiceState {
         let counts = HealthCounts::of(&service.instances);
-        self.outages.state(self.now, &service.key, counts, is_subscribed, self.is_current)
+        match self.outages.state(self.now, &service.key, counts, is_subscribed, self.is_current) {
+            ServiceState::Idle if is_subscribed && self.copies_lost_at(&service.key).is_some() => {
+                ServiceState::Down
+            }
+            state => state,
+        }
+    }
+
+    /// Returns since when a service without instances here has had no copy from another site either.
+    pub fn copies_lost_at(&self, service: &ServiceKey) -> Option<Millis> {
+        self.outages.lost_copies.get(service).map(|loss| loss.at)
     }
 
     /// Returns whether this member's data is current. If not, every state is unknown.
@@ -341,14 +371,18 @@ impl ServiceStates {
         self.outages.open.get(service).filter(|outage| !outage.is_retired())
     }
 
-    /// Returns the services with an open outage. The registry may have removed them.
+    /// Returns the services that have an open outage, or have lost their last copy. The registry may have
+    /// removed them.
     pub fn in_outage(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.outages.open.keys()
+        let ServiceOutages { open, lost_copies, .. } = &self.outages;
+        open.keys().chain(lost_copies.keys().filter(|service| !open.contains_key(*service)))
     }
 
-    /// Returns an empty snapshot for a service that the registry has removed, if it has an open outage.
+    /// Returns an empty snapshot for a service that the registry has removed, if it is
+    /// [in an outage](Self::in_outage).
     pub fn removed(&self, service: &ServiceKey) -> Option<ServiceSnapshot> {
-        let ephemeral = self.outage(service)?.is_ephemeral;
+        let ephemeral = self.outage(service).map(|outage| outage.is_ephemeral);
+        let ephemeral = ephemeral.or_else(|| self.copies_lost_at(service).map(|_| true))?;
         Some(ServiceSnapshot { ephemeral, ..ServiceSnapshot::empty(service.clone(), 0) })
     }
 }

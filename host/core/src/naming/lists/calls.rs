@@ -2,8 +2,8 @@
 //!
 //! Queries, pushes, DNS, filters, summaries, `explain` and drains all use these steps, in this order:
 //!
-//! 1. Leave out other service clusters, and disabled instances. If none of the rest works, the other steps
-//!    may run on the instances of other sites instead; see [`super::fallback`].
+//! 1. Leave out other service clusters, and disabled instances. If too few of the rest work, or in an
+//!    evacuation, the other steps may run on the instances of other sites instead; see [`super::fallback`].
 //! 2. Hold back newcomers, while an instance that has passed their check gets calls, or a healthy imported
 //!    one.
 //! 3. Spare the failing instances that neither a passing one nor imported ones replace: show them as healthy.
@@ -11,6 +11,7 @@
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
 //!    A recorded primary stays if the list would be empty, because some SDKs would then keep their last one.
 
+use super::capacity::{bound_threshold, protocol};
 use super::query::{
     ClusterFilter, ExclusionStep, FilterInput, InstanceQuery, Protection, QueryResult, QueryTrace,
     ThresholdCheck,
@@ -26,13 +27,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 fn takes_calls(instance: &Listed) -> bool {
     instance.healthy && instance.is_in_service()
-}
-
-/// Returns the protocol that an instance has registered. An application may register its web port and its
-/// Dubbo port under one name, and a consumer can use only one of them. So neither replaces the other.
-pub(in crate::naming) fn protocol(instance: &Instance) -> &str {
-    let is_dubbo_application = || instance.metadata.iter().any(|(key, _)| key.starts_with("dubbo."));
-    instance.metadata.get("protocol").unwrap_or_else(|| if is_dubbo_application() { "dubbo" } else { "" })
 }
 
 /// Returns whether an instance fails a check that omits its failures. Dubbo and most Go frameworks call
@@ -240,8 +234,7 @@ impl ServiceSnapshot {
             let with_spared = LazyCell::new(|| self.passes_in(&ClusterFilter::All, Some(&spared)));
             let held_back = copies(false, &|one| one.awaits_admission() && with_spared.hold_back(one));
             drop(with_spared);
-            let coverages = self.instances.iter().filter_map(|one| one.check.local.coverage.as_ref());
-            let bound_threshold = coverages.map(|coverage| coverage.protect_threshold).fold(0.0, f32::max);
+            let bound_threshold = bound_threshold(&self.instances);
             let has_any = !spared.is_empty() || !held_back.is_empty() || bound_threshold > 0.0;
             has_any.then(|| Box::new(Substitutes { spared, held_back, bound_threshold }))
         };
@@ -396,12 +389,17 @@ impl ServiceSnapshot {
 
     /// Returns the instances that could take over the calls of drained ones.
     /// `is_leaving` selects the instances that are being drained, and those that depart anyway.
+    /// In an evacuation, they include the site instances that get the calls.
     pub fn replacements(&self, is_leaving: impl Fn(&Listed) -> bool) -> Replacements {
         let mut counts = BTreeMap::new();
         for (instance, shown) in self.instances.iter().zip(self.served()) {
             if takes_calls(shown) && !is_leaving(instance) {
                 *counts.entry((protocol(instance).to_owned(), Evidence::of(instance))).or_default() += 1;
             }
+        }
+        let copies = self.is_evacuated().then(|| self.evacuation_list()).flatten();
+        for copy in copies.into_iter().flat_map(|list| &list.instances) {
+            *counts.entry((protocol(copy).to_owned(), Evidence::Confirmed)).or_default() += 1;
         }
         Replacements(counts)
     }

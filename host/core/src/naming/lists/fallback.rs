@@ -1,19 +1,36 @@
 //! Decides when a query gets the instances of other sites instead of the own instances.
 //!
 //! Site instances are never mixed with own instances, because that would hide a local outage. So they form a
-//! list of their own, and the states of services, events, drains and Distro do not see them.
+//! list of their own, and the states of services and Distro do not see them.
 
+use super::capacity::ClusterCapacity;
 use super::query::{ClusterFilter, InstanceQuery, Protection};
-use super::snapshot::{ServiceSnapshot, SiteInstances};
-use crate::check_binding::ALLOW_EMPTY_STAMP;
+use super::snapshot::ServiceSnapshot;
+use super::snapshot::copies::{Fallback, MergedLists, Selection, SiteInstances};
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
-use crate::listed::{Health, Listed};
+use crate::listed::Listed;
+use crate::sites::SiteState;
+use crate::time::Millis;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The query of a subscriber to all service clusters.
-const ALL_CLUSTERS: InstanceQuery<'static> =
+pub const SUBSCRIBER_QUERY: InstanceQuery<'static> =
     InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Off };
+
+/// Why a query gets the instances of other sites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FallbackReason {
+    /// An evacuation covers the service.
+    Evacuated,
+    /// Some own instances work, but they are at or below the protection threshold.
+    Threshold,
+    /// No own instance works.
+    Failing,
+    /// No own instance is enabled and has a weight.
+    NoInstance,
+}
 
 /// A site instance, and whether a query gets it.
 #[derive(Clone, Copy, Debug)]
@@ -22,31 +39,56 @@ pub struct SiteInstance<'a> {
     pub site: &'a SiteInstances,
     /// The instance.
     pub instance: &'a Listed,
+    /// Whether it is one of [`crate::sites::SiteService::last_resort`].
+    pub is_last_resort: bool,
     /// Whether a subscriber to all service clusters gets it, before any filter.
     pub gets_calls: bool,
 }
 
-/// Returns whether an instance in service keeps callers at this site. Neither a broken plugin nor a wrong
-/// check may move them, so a failure counts only where the check is known to be right.
-fn keeps_callers(instance: &Listed) -> bool {
-    let check = &instance.check;
-    let fails_a_passed_check = || {
-        // Only a check that hides its failures records their revisions.
-        let has_revisions = check.failed.newest().is_some_and(|newest| newest != ALLOW_EMPTY_STAMP);
-        let mut failed = check.failed.iter().chain(check.revision().filter(|_| !has_revisions));
-        failed.any(|revision| check.passed.iter().any(|passed| passed == revision))
-    };
-    match instance.health() {
-        Health::Working | Health::Unchecked => true,
-        Health::Pending => !check.is_newcomer(),
-        Health::Failing => !check.is_newcomer() && !fails_a_passed_check(),
-        Health::Starting { .. } | Health::Standby | Health::ReportedDown => false,
+/// The drawbacks of a site's instances, worst first. Only sites with the same drawbacks share calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Drawbacks {
+    is_last_resort: bool,
+    is_silent: bool,
+    /// The site has not been read since the own instances failed. A cut between the sites often causes both.
+    is_unconfirmed: bool,
+    is_late: bool,
+    is_evacuated: bool,
+}
+
+impl Drawbacks {
+    /// Returns whether such instances may replace own ones, of which some may be `working`.
+    const fn can_replace(self, working: usize) -> bool {
+        !self.is_last_resort
+            && !self.is_silent
+            && !self.is_unconfirmed
+            && (working == 0 || !self.is_evacuated)
     }
 }
 
-/// Equal site instances of two sites are not the same.
-fn is_same_entry(one: &Listed, other: &Listed) -> bool {
-    Arc::ptr_eq(one.rendered(), other.rendered())
+impl Fallback {
+    /// Groups the sites by their drawbacks, for own instances that have failed at `since`.
+    fn rank(&self, since: Millis) -> BTreeMap<Drawbacks, Vec<usize>> {
+        let mut ranks = BTreeMap::<_, Vec<_>>::new();
+        for (index, (site, read_at)) in self.sites.iter().zip(&self.read_at).enumerate() {
+            for is_last_resort in [false, true].into_iter().filter(|kind| !site.list(*kind).is_empty()) {
+                let drawbacks = Drawbacks {
+                    is_last_resort,
+                    is_silent: site.is_silent(),
+                    is_unconfirmed: *read_at < since,
+                    is_late: site.state != SiteState::Current,
+                    is_evacuated: site.copies.is_evacuated,
+                };
+                ranks.entry(drawbacks).or_default().push(index);
+            }
+        }
+        ranks
+    }
+}
+
+/// Returns whether `list` has this very copy. Equal site instances of two sites are not the same.
+fn has_copy(list: &ServiceSnapshot, copy: &Listed) -> bool {
+    list.instances.get(copy.sort_key()).is_some_and(|one| Arc::ptr_eq(one.rendered(), copy.rendered()))
 }
 
 impl ServiceSnapshot {
@@ -66,86 +108,142 @@ impl ServiceSnapshot {
     }
 
     /// Returns whether its servers have roles. Another site's primary is no replacement.
-    pub(in crate::naming) fn has_roles(&self) -> bool {
+    pub(crate) fn has_roles(&self) -> bool {
         self.has_single_primary() || self.instances.iter().any(Listed::has_role_facts)
     }
 
     /// Returns the snapshot that answers `query`: this one, or one of site instances.
     pub fn list_for(&self, query: &InstanceQuery<'_>) -> &Self {
-        let Some(fallback) = self.checks.fallback().filter(|_| query.enabled_only) else { return self };
-        let clusters = ClusterFilter::parse(query.clusters);
-        let is_requested = |one: &Listed| clusters.contains(&one.cluster);
-        let mut own = self.instances.iter().filter(|one| one.is_in_service() && is_requested(one)).peekable();
-        let has_own = own.peek().is_some();
-        if own.any(keeps_callers) {
-            return self;
-        }
-        let [responding, silent] = fallback.lists.get_or_init(|| self.merge_sites(&fallback.sites));
-        // A cut between the sites often causes both the silence and the failures here.
-        let mut lists = responding.iter().chain(silent.iter().filter(|_| !has_own));
-        lists.find(|list| list.instances.iter().any(is_requested)).map_or(self, |list| list)
+        self.route(query).map_or(self, |(list, _)| list)
     }
 
     /// Returns whether `query` gets site instances.
     pub fn falls_back(&self, query: &InstanceQuery<'_>) -> bool {
-        !std::ptr::eq(self.list_for(query), self)
+        self.route(query).is_some()
+    }
+
+    /// Returns why `query` gets site instances, if it does.
+    pub fn fallback_reason(&self, query: &InstanceQuery<'_>) -> Option<FallbackReason> {
+        self.route(query).map(|(_, reason)| reason)
+    }
+
+    fn route(&self, query: &InstanceQuery<'_>) -> Option<(&Self, FallbackReason)> {
+        let fallback = self.checks.fallback().filter(|_| query.enabled_only)?;
+        let clusters = ClusterFilter::parse(query.clusters);
+        let has_at_least = |list: &Self, count: usize| {
+            list.instances.iter().filter(|one| clusters.contains(&one.cluster)).nth(count - 1).is_some()
+        };
+        if self.is_evacuated()
+            && let Some(list) = self.evacuation_list().filter(|list| has_at_least(list, 1))
+        {
+            return Some((list, FallbackReason::Evacuated));
+        }
+        let ClusterCapacity { tally, failure } = fallback.capacity.of(&clusters);
+        let failure = failure?;
+        let replace = |since: Millis, working: usize| {
+            let ranks = fallback.rank(since).into_iter();
+            let usable =
+                ranks.filter(|(drawbacks, _)| tally.in_service == 0 || drawbacks.can_replace(working));
+            let mut lists =
+                usable.map(|(drawbacks, sites)| self.merged(fallback, (sites, drawbacks.is_last_resort)));
+            lists.find(|list| has_at_least(list, working.max(1)))
+        };
+        if tally.in_service == 0 {
+            return Some((replace(failure.since, 0)?, FallbackReason::NoInstance));
+        }
+        // Callers stay with copies that have sufficed throughout. A later move needs a later listing.
+        let list = replace(failure.since, failure.most_working)
+            .or_else(|| replace(failure.worsened_at, tally.working))?;
+        Some((list, if tally.working == 0 { FallbackReason::Failing } else { FallbackReason::Threshold }))
+    }
+
+    /// Returns whether the own instances have failed, and a site that was responding has yet to be read.
+    pub fn awaits_site_read(&self) -> bool {
+        let Some(fallback) = self.checks.fallback() else { return false };
+        let Some(failure) = fallback.capacity.of(&ClusterFilter::All).failure else { return false };
+        let is_awaited = |site: &Drawbacks| site.is_unconfirmed && !site.is_late && !site.is_last_resort;
+        fallback.rank(failure.worsened_at).keys().any(is_awaited)
+    }
+
+    /// Returns the site instances that take the calls in an evacuation.
+    pub(in crate::naming) fn evacuation_list(&self) -> Option<&Self> {
+        let fallback = self.checks.fallback()?;
+        let is_target = |site: &SiteInstances| site.state == SiteState::Current && !site.copies.is_evacuated;
+        let targets = fallback.sites.iter().enumerate().filter(|(_, site)| is_target(site));
+        Some(self.merged(fallback, (targets.map(|(index, _)| index).collect(), false)))
     }
 
     fn is_hidden(&self, copy: &Instance) -> bool {
         self.instances.has_address(&copy.ip, copy.port)
     }
 
-    fn merge_sites(&self, sites: &[SiteInstances]) -> [Option<Arc<Self>>; 2] {
-        if self.has_roles() {
-            return [None, None];
+    fn merged<'a>(&self, fallback: &'a Fallback, selection: Selection) -> &'a Self {
+        let mut cache = &fallback.lists;
+        loop {
+            let create = || (selection.clone(), self.merge(fallback, &selection), MergedLists::default());
+            let (cached, list, next) = &**cache.0.get_or_init(|| Arc::new(create()));
+            if *cached == selection {
+                return list;
+            }
+            cache = next;
         }
-        [false, true].map(|is_silent| {
-            let lists: Vec<_> = sites.iter().filter(|site| site.is_silent == is_silent).collect();
-            let instances = match lists[..] {
-                [] => return None,
-                [only] if self.instances.is_empty() => only.instances.clone(),
-                _ => {
-                    let all = lists.iter().flat_map(|site| &site.instances);
-                    InstanceList::deduplicate(all.filter(|copy| !self.is_hidden(copy)).cloned().collect()).0
-                }
-            };
-            Some(Arc::new(Self { instances, ..Self::empty(self.key.clone(), self.revision) }))
-        })
     }
 
-    /// Returns the site instances that no own instance hides, by site and address.
+    fn merge(&self, fallback: &Fallback, (sites, is_last_resort): &Selection) -> Self {
+        let lists: Vec<_> = sites.iter().map(|index| fallback.sites[*index].list(*is_last_resort)).collect();
+        let instances = match lists[..] {
+            _ if self.has_roles() => InstanceList::default(),
+            [only] if self.instances.is_empty() => only.clone(),
+            _ => {
+                let all = lists.into_iter().flatten().filter(|copy| !self.is_hidden(copy));
+                InstanceList::deduplicate(all.cloned().collect()).0
+            }
+        };
+        Self { instances, ..Self::empty(self.key.clone(), self.revision) }
+    }
+
+    fn sites(&self) -> impl Iterator<Item = &SiteInstances> {
+        self.checks.fallback().into_iter().flat_map(|fallback| &*fallback.sites)
+    }
+
+    /// Returns the working instances of one site, including those that an own instance hides.
+    pub fn copies_from(&self, site: &str) -> Option<&InstanceList> {
+        self.sites()
+            .find(|one| one.site == site)
+            .map(|one| &one.copies.working)
+            .filter(|list| !list.is_empty())
+    }
+
+    /// Returns the site instances that no own instance hides, by site.
     pub fn site_instances(&self) -> impl Iterator<Item = SiteInstance<'_>> {
-        let list = self.list_for(&ALL_CLUSTERS);
-        let sites = self.checks.fallback().into_iter().flat_map(|fallback| &*fallback.sites);
-        sites.flat_map(move |site| {
-            site.instances.iter().filter(move |copy| !self.is_hidden(copy)).map(move |instance| {
-                let listed = list.instances.get(instance.sort_key());
-                SiteInstance {
-                    site,
-                    instance,
-                    gets_calls: listed.is_some_and(|one| is_same_entry(one, instance)),
-                }
+        let list = self.list_for(&SUBSCRIBER_QUERY);
+        let lists = self.sites().flat_map(|site| [(site, false), (site, true)]);
+        lists.flat_map(move |(site, is_last_resort)| {
+            let visible = site.list(is_last_resort).iter().filter(move |copy| !self.is_hidden(copy));
+            visible.map(move |instance| SiteInstance {
+                site,
+                instance,
+                is_last_resort,
+                gets_calls: has_copy(list, instance),
             })
         })
     }
 
+    /// Returns the names of the sites that have an instance of these service clusters in `list`.
+    pub(in crate::naming) fn sites_in(&self, list: &Self, clusters: &ClusterFilter<'_>) -> Vec<String> {
+        let gets_calls = |copy: &Listed| clusters.contains(&copy.cluster) && has_copy(list, copy);
+        let sites = self.sites().filter(|site| site.copies.instances().any(gets_calls));
+        sites.map(|site| site.site.to_string()).collect()
+    }
+
     /// Returns the names of the sites that take the calls of `query`.
     pub fn sites_for(&self, query: &InstanceQuery<'_>) -> Vec<String> {
-        let Some(fallback) = self.checks.fallback().filter(|_| self.falls_back(query)) else {
-            return Vec::new();
-        };
-        let list = self.list_for(query);
-        let clusters = ClusterFilter::parse(query.clusters);
-        let gets_calls = |copy: &Listed| {
-            clusters.contains(&copy.cluster)
-                && list.instances.get(copy.sort_key()).is_some_and(|one| is_same_entry(one, copy))
-        };
-        let sites = fallback.sites.iter().filter(|site| site.instances.iter().any(gets_calls));
-        sites.map(|site| site.site.to_string()).collect()
+        let sites = |(list, _)| self.sites_in(list, &ClusterFilter::parse(query.clusters));
+        self.route(query).map(sites).unwrap_or_default()
     }
 
     /// Like [`Self::sites_for`], for a subscriber to all service clusters.
     pub fn fallback_sites(&self) -> Vec<String> {
-        self.sites_for(&ALL_CLUSTERS)
+        self.sites_for(&SUBSCRIBER_QUERY)
     }
 }

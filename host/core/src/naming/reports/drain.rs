@@ -1,7 +1,7 @@
 //! Says why a drained instance has no replacement.
 
 use crate::listed::Listed;
-use crate::naming::lists::calls::protocol;
+use crate::naming::lists::capacity::protocol;
 use crate::naming::retention::Origins;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -4,6 +4,7 @@ pub(super) mod causes;
 pub(super) mod census;
 pub(super) mod comparison;
 pub(super) mod drain;
+pub(super) mod evacuation;
 pub(super) mod primary;
 pub(super) mod registrations;
 mod serving;

@@ -114,6 +114,11 @@ impl LastKnownInstances {
         [&self.own, &self.borrowed]
     }
 
+    /// Returns the services with saved instances. One may occur twice.
+    pub(in crate::naming) fn saved_services(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.saved().into_iter().flat_map(|lists| lists.services.keys())
+    }
+
     pub(in crate::naming) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.saved().iter().any(|lists| lists.services.contains_key(service))
             || self.imported.contains_service(service)
@@ -424,7 +429,7 @@ impl Naming {
     }
 
     /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that
-    /// has missed this.
+    /// has missed this, and so that other sites drop it.
     pub(in crate::naming) fn record_removal(
         &mut self,
         now: Millis,
@@ -432,6 +437,7 @@ impl Naming {
         ip: &str,
         port: u16,
     ) {
+        self.record_departure(now, service, ip, port);
         if self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED {
             self.registry.last_known.removed.insert((service.clone(), ip.into(), port));
         }

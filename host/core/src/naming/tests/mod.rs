@@ -117,6 +117,8 @@ impl TestNode {
             | Effect::Plugin(..)
             | Effect::Lost(..)
             | Effect::CheckRules(_)
+            | Effect::Evacuations(_)
+            | Effect::ReadSites
             | Effect::Labels(_)
             | Effect::Send { .. }
             | Effect::Loaded => {}

@@ -24,6 +24,8 @@ impl TestNode {
         for update in SiteUpdate::of(&name.into(), &site, &[web()]) {
             self.step(|naming, _| naming.update_site(update));
         }
+        // As if the site were read at every moment.
+        self.step(|naming, _| naming.confirm_site(&name.into(), Millis(u64::MAX)));
     }
 
     fn called(&self, clusters: &str) -> Vec<u16> {
@@ -32,7 +34,7 @@ impl TestNode {
     }
 
     fn serving(&self) -> Vec<u16> {
-        self.published[&web()].serving().iter().map(|one| one.port).collect()
+        self.published[&web()].serving().working.iter().map(|one| one.port).collect()
     }
 
     fn stop(&mut self, port: u16) {
@@ -179,6 +181,47 @@ fn query_falls_back_within_its_service_clusters_and_an_own_address_hides_a_copy(
 }
 
 #[test]
+fn service_cluster_that_fails_later_needs_a_later_listing() {
+    let mut node = node();
+    node.copy("east", vec![in_cluster(101, "a"), in_cluster(102, "b")], false);
+    node.copy("south", vec![in_cluster(201, "a")], false);
+    let read =
+        |node: &mut TestNode, site: &str| node.step(|naming, now| naming.confirm_site(&site.into(), now));
+    ["east", "south"].into_iter().for_each(|site| read(&mut node, site));
+    node.bind(namespace(), Some(check("HTTP")));
+    node.publish(1, vec![in_cluster(1, "a")]);
+    node.publish(2, vec![in_cluster(2, "b")]);
+    node.run_failing(&[]);
+    node.run_failing(&[1]);
+    read(&mut node, "east");
+    node.run_failing(&[1, 2]);
+    let lists = |node: &TestNode| ["a", "b", "a,b", ""].map(|clusters| node.called(clusters));
+    assert_eq!(lists(&node), [vec![101], vec![2], vec![1, 2], vec![1, 2]]);
+    read(&mut node, "south");
+    assert_eq!(lists(&node), [vec![101, 201], vec![2], vec![201], vec![201]]);
+}
+
+#[test]
+fn evacuation_names_what_has_nowhere_to_go_or_fewer_instances_there() {
+    let mut node = node();
+    for (port, cluster) in [(1, "a"), (2, "a"), (3, "b")] {
+        node.publish(port, vec![in_cluster(port, cluster)]);
+    }
+    for (there, expected) in [
+        ("", vec![(None, 3, 0)]),
+        ("aa", vec![(None, 3, 2), (Some("b"), 1, 0)]),
+        ("abb", vec![(Some("a"), 2, 1)]),
+        ("aab", vec![]),
+    ] {
+        let copies = (101..).zip(there.chars()).map(|(port, cluster)| in_cluster(port, &cluster.to_string()));
+        node.copy("east", copies.collect(), false);
+        let outlook = node.published[&web()].evacuation_outlook().unwrap();
+        let found = outlook.shortfalls.iter().map(|one| (one.cluster.as_deref(), one.instances, one.copies));
+        assert_eq!(Vec::from_iter(found), expected, "{there}");
+    }
+}
+
+#[test]
 fn restart_holds_back_the_empty_list_of_a_cluster_without_copies() {
     for (clusters, pushes) in [("", 1), ("other", 0)] {
         let mut node = node();
@@ -213,7 +256,9 @@ fn site_serves_only_its_own_working_instances_above_the_threshold() {
     node.set_metadata(0.5, Metadata::new());
     assert_eq!((node.serving(), node.called("")), (vec![2], vec![2, 4]));
     node.set_metadata(0.7, Metadata::new());
-    assert_eq!((node.serving(), node.called("")), (vec![], vec![1, 2, 4]));
+    assert_eq!((node.serving(), node.called("")), (vec![], EAST.into()));
+    let last_resort = node.published[&web()].serving().last_resort;
+    assert_eq!(Vec::from_iter(last_resort.iter().map(|one| one.port)), [1, 2]);
 }
 
 #[test]

@@ -1,7 +1,9 @@
-//! Scenarios in which the cluster itself is sick: its commit queue is slow, or a member is isolated.
+//! Scenarios in which the cluster itself is sick: its commit queue is slow, a member is isolated, or its
+//! callers need another site.
 
 mod isolation;
 mod overload;
+mod sites;
 
 use crate::scripted::Network;
 use muster_core::check_binding::{BindingScope, BoundCheck};
@@ -48,6 +50,8 @@ struct Cluster {
     idle: BTreeSet<(usize, WriteKind)>,
     /// The background commands that were committed.
     written: Vec<Command>,
+    /// The members that have asked for the other sites to be read at once.
+    wants_read: [bool; 3],
 }
 
 /// Returns the service of a port. Each has up to 100 instances.
@@ -78,6 +82,7 @@ impl Cluster {
             entry: None,
             idle: BTreeSet::new(),
             written: Vec::new(),
+            wants_read: [false; 3],
         };
         (0..3).for_each(|node| cluster.network.set_view(node, |_| true));
         (0..3).for_each(|node| cluster.network.step(node, Naming::load));
@@ -186,7 +191,9 @@ impl Cluster {
                 self.network.step(node, |naming, now| naming.receive_opinions(now, job.id, &outcomes));
             }
             Effect::Publish(list) => drop(self.lists[node].insert(list.key.clone(), list)),
+            Effect::Unpublish(service) => drop(self.lists[node].remove(&service)),
             Effect::WritesDue(kind) => drop(self.idle.insert((node, kind))),
+            Effect::ReadSites => self.wants_read[node] = true,
             _ => {}
         }
     }

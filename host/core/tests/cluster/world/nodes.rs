@@ -167,6 +167,8 @@ impl World {
             | Effect::Plugin(..)
             | Effect::Lost(..)
             | Effect::CheckRules(_)
+            | Effect::Evacuations(_)
+            | Effect::ReadSites
             | Effect::Labels(_) => {}
         }
     }

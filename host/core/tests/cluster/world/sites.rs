@@ -40,7 +40,10 @@ impl World {
             }
             for update in SiteUpdate::of(&"east".into(), &site, &[shop()]) {
                 if !self.has_bug(InjectedBug::ListsCopiesAsOwn) {
-                    self.step(node, |naming, _| naming.update_site(update));
+                    self.step(node, |naming, now| {
+                        naming.update_site(update);
+                        naming.confirm_site(&"east".into(), now);
+                    });
                 }
             }
             let after = self.own_view(node);

@@ -53,6 +53,13 @@ impl SubscriberCounts {
     }
 }
 
+/// Returns those of `services` that have subscribers, as far as that is known within a second.
+pub async fn subscribed(app: Arc<NamingApi>, mut services: Vec<ServiceKey>) -> Vec<ServiceKey> {
+    let counts = SubscriberCounts::fetch_within(&app, Duration::from_secs(1)).await;
+    services.retain(|service| counts.of(service) > 0);
+    services
+}
+
 async fn local(app: &NamingApi) -> Result<Counts, crate::naming::NamingError> {
     Ok(app.naming.step(|naming, _| naming.subscriber_counts()).await?.into_iter().collect())
 }

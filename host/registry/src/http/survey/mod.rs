@@ -13,7 +13,7 @@ pub(super) mod situation;
 pub(super) mod states;
 pub(super) mod summary;
 
-pub use counts::SubscriberCountCache;
+pub use counts::{SubscriberCountCache, subscribed};
 pub use incident::incident;
 pub use shared::SharedResult;
 pub use situation::{SituationCache, peer_outages};

@@ -7,6 +7,7 @@ use crate::http::ops::service;
 use muster_core::ServiceKey;
 use muster_core::events::ServiceStates;
 use muster_core::naming::{ServiceSnapshot, ServiceState};
+use muster_core::site_views::{CallDestination, DestinationReason};
 use std::sync::Arc;
 
 /// The states of services as this member knows them.
@@ -22,10 +23,10 @@ impl StateView {
         Ok(Self { states: states(app), subscribers })
     }
 
-    /// Like the views, but counts subscribers only while they can decide a state, and only for `patience`.
-    pub async fn for_metrics(app: &NamingApi, patience: std::time::Duration) -> Self {
+    /// Like the views, but counts subscribers only while they can decide a series, and only for `patience`.
+    pub async fn for_metrics(app: &NamingApi, has_sites: bool, patience: std::time::Duration) -> Self {
         let mut subscribers = SubscriberCounts::default();
-        if states(app).in_outage().next().is_some() {
+        if has_sites || states(app).in_outage().next().is_some() {
             subscribers = SubscriberCounts::fetch_within(app, patience).await;
         }
         Self { states: states(app), subscribers }
@@ -38,7 +39,26 @@ impl StateView {
 
     /// Returns the state of a service.
     pub fn of(&self, service: &ServiceSnapshot) -> ServiceState {
-        self.states.of(service, self.subscribers.of(&service.key) > 0)
+        self.states.of(service, self.is_subscribed(&service.key))
+    }
+
+    /// Returns whether a service has subscribers at any member.
+    pub fn is_subscribed(&self, service: &ServiceKey) -> bool {
+        self.subscribers.of(service) > 0
+    }
+
+    /// Returns where the calls of a service go, if to other sites. `lost` are its lost instances' clusters.
+    pub fn destination<'a>(
+        &self,
+        service: &'a ServiceSnapshot,
+        lost: impl IntoIterator<Item = &'a str>,
+    ) -> Option<CallDestination> {
+        let mut destination = CallDestination::with_former_clusters(service, lost)?;
+        // The registry removes an empty service long before its outage is forgotten.
+        if destination.reason == DestinationReason::Absent && self.states.outage(&service.key).is_some() {
+            destination.reason = DestinationReason::Failure;
+        }
+        Some(destination)
     }
 
     /// Returns whether a service would be down even without subscribers, so it was not stopped in order.
@@ -72,7 +92,7 @@ pub(crate) async fn find(app: &NamingApi, key: &ServiceKey) -> Result<Arc<Servic
         return Ok(elsewhere.snapshot.clone());
     }
     if is_absent
-        && states(app).outage(key).is_some()
+        && states(app).removed(key).is_some()
         && let Some(removed) = StateView::fetch(app).await?.missed(key)
     {
         return Ok(removed);

@@ -52,6 +52,7 @@ pub(crate) fn of(
     let oldest = outages.iter().min_by_key(|outage| outage.since);
     let concerns = survey.situation.services.get(&snapshot.key).map(ServiceSituation::concerns);
     let emptied_at = view.states.outage(&snapshot.key).and_then(|outage| outage.emptied_at);
+    let emptied_at = emptied_at.or(view.states.copies_lost_at(&snapshot.key));
     let mut health = snapshot.summary(protection, view.of(snapshot));
     health.may_be_empty &= emptied_at.is_none();
     let fallback_sites = snapshot.fallback_sites();
@@ -65,6 +66,7 @@ pub(crate) fn of(
         name: ServiceName(snapshot.key.clone()),
         removed: !snapshot.exists_here() && emptied_at.is_some(),
         fallback_sites,
+        destination: view.destination(snapshot, outages.iter().map(|outage| &*outage.address.cluster)),
         ephemeral: snapshot.ephemeral,
         health,
         subscribers: view.subscribers.of(&snapshot.key),

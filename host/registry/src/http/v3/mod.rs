@@ -6,6 +6,7 @@ mod bindings;
 mod client;
 pub(super) mod clients;
 mod comparison;
+mod evacuations;
 pub(super) mod explain;
 mod filters;
 mod imported;
@@ -33,6 +34,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     address::routes(table);
     admin::routes(table);
     bindings::routes(table);
+    evacuations::routes(table);
     explain::routes(table);
     imported::routes(table);
     overrides::routes(table);

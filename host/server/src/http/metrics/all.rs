@@ -52,6 +52,9 @@ metrics! { CURRENT:
         "Always 1: a service that is down; at most 1,000 services";
     FALLING_BACK = Gauge "muster_services_falling_back" []
         "Services whose callers get the instances of other sites; absent while the data is not current";
+    SERVICE_FALLBACK = Gauge "muster_service_fallback" ["namespace", "group", "service", "site", "reason"]
+        "Always 1: a site takes calls of a service after a `failure`, in an `evacuation`, or because the \
+         service is `absent` here and has subscribers; at most 1,000 series";
     SITE_AGE = Gauge "muster_site_age_seconds" ["site"]
         "Time since the last listing of another site; after 60 s, it replaces no failing instance";
     SITE_COPIES = Gauge "muster_site_copies" ["site"]

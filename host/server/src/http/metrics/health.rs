@@ -4,6 +4,7 @@ use super::all;
 use super::text::Scrape;
 use muster_core::ServiceKey;
 use muster_core::naming::{Protection, ServiceState};
+use muster_core::site_views::{CallDestination, DestinationReason};
 use muster_registry::http::survey::StateView;
 use muster_registry::naming::PublishedServices;
 use std::cmp::Reverse;
@@ -20,6 +21,8 @@ pub(super) struct HealthTotals {
     /// The number of those that have failed, by namespace.
     failed: BTreeMap<String, usize>,
     falling_back: usize,
+    /// With the site. Those of services that are absent here come last.
+    fallbacks: BTreeSet<(bool, ServiceKey, String, DestinationReason)>,
     primary_problems: BTreeSet<(ServiceKey, &'static str)>,
 }
 
@@ -36,7 +39,15 @@ impl HealthTotals {
             if is_down && states.has_failed(&service) {
                 *totals.failed.entry(service.key.namespace().to_owned()).or_default() += 1;
             }
-            totals.falling_back += usize::from(!service.fallback_sites().is_empty());
+            if let Some(CallDestination { sites, reason, .. }) = states.destination(&service, []) {
+                totals.falling_back += 1;
+                let is_absent = reason == DestinationReason::Absent;
+                if !is_absent || states.is_subscribed(&service.key) {
+                    totals
+                        .fallbacks
+                        .extend(sites.into_iter().map(|site| (is_absent, service.key.clone(), site, reason)));
+                }
+            }
             if let Some(primary) = service.primary_status() {
                 let problems =
                     [(!primary.rivals.is_empty(), "conflict"), (!primary.is_working, "no-primary")];
@@ -61,6 +72,10 @@ impl HealthTotals {
             series.add(&[service.namespace(), service.group(), service.name()], 1_u8);
         }
         scrape.add_single(&all::FALLING_BACK, self.falling_back);
+        let mut series = scrape.metric(&all::SERVICE_FALLBACK);
+        for (_, service, site, reason) in self.fallbacks.iter().take(MAX_NAMED_SERVICES) {
+            series.add(&[service.namespace(), service.group(), service.name(), site, reason.into()], 1_u8);
+        }
         let mut series = scrape.metric(&all::PRIMARY_PROBLEM);
         for (service, problem) in self.primary_problems.iter().take(MAX_NAMED_SERVICES) {
             series.add(&[service.namespace(), service.group(), service.name(), problem], 1_u8);

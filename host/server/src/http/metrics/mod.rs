@@ -99,7 +99,8 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     });
     let published = naming.published().clone();
     let measured = async {
-        let states = StateView::for_metrics(&app.registry, NAMING_TIMEOUT).await;
+        let has_sites = !app.collector.sites().is_empty();
+        let states = StateView::for_metrics(&app.registry, has_sites, NAMING_TIMEOUT).await;
         tokio::task::spawn_blocking(move || (machine::process(), HealthTotals::of(&published, &states))).await
     };
     let (naming_counters, measured, durable) =

@@ -3,7 +3,10 @@
 use super::problem::{self, Impact, Problem, ProblemText};
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegistration};
 use muster_api::migration::MigrationSummary;
+use muster_base::date::format_utc;
+use muster_base::shell;
 use muster_core::migration::MAX_LAG;
+use muster_core::sites::Evacuation;
 use serde_json::json;
 
 /// Maximum number of warnings about services and configurations.
@@ -71,6 +74,20 @@ pub(crate) fn warn_of_unknown_services(health: &mut ClusterHealth, reason: &str)
         advice: "ask another member".into(),
     });
     health.warning_count += 1;
+}
+
+/// Adds the evacuations. They come first, because a long list is cut off.
+pub(crate) fn add_evacuations(health: &mut ClusterHealth, evacuations: &[Evacuation]) {
+    let warnings = evacuations.iter().map(|Evacuation { scope, since, .. }| CodedFinding {
+        code: "site-evacuated".into(),
+        what: format!(
+            "{scope} is evacuated since {}, so other sites take its calls where they have working copies",
+            format_utc(*since, "%F %T UTC")
+        ),
+        advice: format!("see `muster site list`; to end it, run `{}`", shell::end_evacuation(scope)),
+    });
+    health.warnings.splice(..0, warnings);
+    health.warning_count += evacuations.len();
 }
 
 /// Adds the state of a migration. Its problems are warnings, because the cluster itself is healthy.

@@ -83,11 +83,14 @@ fn of_state(service: &ServiceSummary) -> Option<Problem> {
         ),
         _ => return None,
     };
-    let state = match &service.fallback_sites[..] {
-        [] => state,
-        sites => format!("{state}; its calls go to {}", sites.join(", ")),
-    };
-    Some(service_problem(service, code, &state, &advice))
+    Some(service_problem(service, code, &with_destination(service, state), &advice))
+}
+
+fn with_destination(service: &ServiceSummary, state: String) -> String {
+    match &service.destination {
+        None => state,
+        Some(destination) => format!("{state}; {destination}"),
+    }
 }
 
 /// Returns the problem of a service's failing instances, unless its being down says it all.
@@ -109,7 +112,7 @@ fn of_failures(service: &ServiceSummary) -> Option<Problem> {
             format!("{}; its protection threshold lists them as healthy", failing()),
             explain(),
         ),
-        ServiceStatus::Degraded => (Code::ServiceDegraded, failing(), explain()),
+        ServiceStatus::Degraded => (Code::ServiceDegraded, with_destination(service, failing()), explain()),
         ServiceStatus::Down | ServiceStatus::Empty | ServiceStatus::Healthy => return None,
     };
     Some(service_problem(service, code, &state, &advice))

@@ -14,6 +14,11 @@ import { t } from './text';
 
 type Copy = Schemas['SiteCopy'];
 
+function SiteCell({ site, silent, lastResort, evacuated }: Copy): JSX.Element {
+  const note = (silent && t.silentSite) || (lastResort && t.lastResortSite) || (evacuated && t.evacuatedSite);
+  return note ? <Status tone="warning">{note(site)}</Status> : <span>{site}</span>;
+}
+
 const COLUMNS: Column<Copy>[] = [
   { id: 'address', title: t.instance, width: 220, cell: ({ ip, port }) => <code>{address(ip, port)}</code> },
   { id: 'cluster', title: t.cluster, width: 104, cell: (row) => <span class="secondary">{row.clusterName}</span> },
@@ -22,7 +27,7 @@ const COLUMNS: Column<Copy>[] = [
     title: t.site,
     width: 180,
     phone: 'below',
-    cell: ({ site, silent }) => (silent ? <Status tone="warning">{t.silentSite(site)}</Status> : site),
+    cell: SiteCell,
   },
   {
     id: 'calls',

@@ -19,6 +19,14 @@ export const t = {
     (name: string) => `${name} (silent)`,
     (name) => `${name}（无响应）`,
   ),
+  lastResortSite: tr(
+    (name: string) => `${name} (last resort)`,
+    (name) => `${name}（仅作兜底）`,
+  ),
+  evacuatedSite: tr(
+    (name: string) => `${name} (evacuated)`,
+    (name) => `${name}（已撤离）`,
+  ),
   getsCalls: tr('Gets calls', '接收调用'),
   noneHere: tr('No instances at this site', '本站点没有实例'),
   origin: tr('Origin', '来源'),

@@ -1,5 +1,8 @@
 //! Immutable snapshots of a service.
 
+pub(in crate::naming) mod copies;
+
+use self::copies::Fallback;
 use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -9,7 +12,6 @@ use crate::named_check::SelectedCheck;
 use crate::primary::PrimaryRecord;
 use crate::retirement::Retirement;
 use crate::service::ServiceMetadata;
-use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -50,40 +52,6 @@ pub struct CheckNotes {
     rare: Option<Box<RareNotes>>,
 }
 
-/// The instances of one site in one service.
-#[derive(Clone, Debug, PartialEq)]
-pub struct SiteInstances {
-    /// The name of the site.
-    pub site: ArcStr,
-    /// See [`Site::is_silent`](crate::sites::Site::is_silent).
-    pub is_silent: bool,
-    /// The instances as the site has listed them.
-    pub instances: InstanceList,
-}
-
-/// The instances of all sites in one snapshot.
-#[derive(Clone, Debug)]
-pub(in crate::naming) struct Fallback {
-    /// Sorted by name.
-    pub(super) sites: Arc<[SiteInstances]>,
-    pub(super) exists_here: bool,
-    /// A cache: the lists of the sites that respond, and of the silent ones. The first reader that finds no
-    /// working instance computes it, so a change costs the naming loop nothing here.
-    pub(super) lists: OnceLock<[Option<Arc<ServiceSnapshot>>; 2]>,
-}
-
-impl Fallback {
-    pub(in crate::naming) const fn new(sites: Arc<[SiteInstances]>, exists_here: bool) -> Self {
-        Self { sites, exists_here, lists: OnceLock::new() }
-    }
-}
-
-impl PartialEq for Fallback {
-    fn eq(&self, other: &Self) -> bool {
-        (&self.sites, self.exists_here) == (&other.sites, other.exists_here)
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq)]
 struct RareNotes {
     skips_batches: bool,
@@ -92,6 +60,7 @@ struct RareNotes {
     current_imports: InstanceList,
     expiring_imports: InstanceList,
     fallback: Option<Fallback>,
+    is_evacuated: bool,
 }
 
 impl CheckNotes {
@@ -121,10 +90,12 @@ impl CheckNotes {
         self
     }
 
-    /// Adds the instances of other sites.
-    pub(in crate::naming) fn with_fallback(mut self, fallback: Option<Fallback>) -> Self {
-        if fallback.is_some() {
-            self.rare.get_or_insert_default().fallback = fallback;
+    /// Adds the instances of other sites, and whether an evacuation covers the service.
+    pub(in crate::naming) fn with_fallback(mut self, fallback: Option<Fallback>, is_evacuated: bool) -> Self {
+        if fallback.is_some() || is_evacuated {
+            let rare = self.rare.get_or_insert_default();
+            rare.fallback = fallback;
+            rare.is_evacuated = is_evacuated;
         }
         self
     }
@@ -172,6 +143,11 @@ impl ServiceSnapshot {
     /// replaced while no member could record that.
     pub fn is_withheld(&self) -> bool {
         self.checks.rare.as_ref().is_some_and(|rare| rare.is_withheld)
+    }
+
+    /// Returns whether an evacuation covers it, whether or not its calls have somewhere to go.
+    pub fn is_evacuated(&self) -> bool {
+        self.checks.rare.as_ref().is_some_and(|rare| rare.is_evacuated)
     }
 
     /// Returns whether it declares a single primary, or its check implies one and has seen a replica.

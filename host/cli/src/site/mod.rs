@@ -1,4 +1,7 @@
-//! `muster site`: shows and tests the other sites to which callers fall back.
+//! `muster site`: shows and tests the other sites to which callers fall back, and moves calls there.
+
+mod evacuate;
+mod text;
 
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count, or_dash, rows};
@@ -7,12 +10,15 @@ use futures_util::future::join_all;
 use muster_api::import::GetClusterId;
 use muster_api::members::{GetStatus, StatusResponse};
 use muster_api::naming::format_address;
-use muster_api::sites::SiteStatus;
+use muster_api::site_gaps::{ListSiteGaps, SiteGaps};
+use muster_api::sites::{ListEvacuations, SiteStatus};
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
+use muster_base::date::format_utc;
 use muster_base::escape;
 use muster_base::units::format_duration;
 use muster_core::ServiceKey;
 use muster_core::naming::ServiceState;
+use muster_core::site_views::{CoverageGap, DestinationReason, ServiceEndpoints, find_gaps};
 use muster_core::sites::Listing;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{Settings, SiteSettings};
@@ -23,19 +29,18 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use text::{label, print_some};
 
-/// Maximum number of services that a list names.
-const MAX_NAMED: usize = 20;
 /// The number of hosts to which a test connects.
 const TRIED_HOSTS: usize = 5;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show what each member has copied from each site, and the services that fall back
+    /// Show what each member has copied from each site, and where the calls go
     ///
-    /// AGE is the time since the last listing. After a minute the site is silent, and replaces no failing
-    /// instance.
+    /// AGE is the time since the last listing. After a minute the site is silent. Also names the
+    /// evacuations, and the services in a site's scope that have no copy.
     List {
         #[command(flatten)]
         server: NodeClient,
@@ -45,8 +50,9 @@ pub(crate) enum Command {
     /// Read a site as a node would, and store nothing
     ///
     /// Reads each of its URLs, counts what would be copied, and names the services that would fall back at
-    /// once. Then connects to five of the addresses, because private ranges often overlap. Exits with 1 if a
-    /// URL or an address fails, or if the scope has no instance. Run it on a member, before you reload.
+    /// once or have no copy. Then connects to five of the addresses. Exits with 1 if a URL or an address
+    /// fails, if the scope has no instance, if a copy has the address of another service here, or if the
+    /// namespace has another ID here. Run it on a member, before you reload.
     Test {
         /// Name of a [[site]] in the settings
         name: String,
@@ -58,29 +64,24 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Move the calls of some services to the other sites, until --undo
+    ///
+    /// Callers get the working copies that were read in the last 10 s, and without any the instances here.
+    /// Refuses if a service or service cluster has nowhere to go, or fewer instances there. It also covers
+    /// instances that register later, and outlasts restarts.
+    Evacuate(evacuate::EvacuateArgs),
 }
 
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         match command {
             Command::List { server, output } => list(server, *output).await,
+            Command::Evacuate(arguments) => evacuate::run(arguments).await.map(|()| exit::OK),
             Command::Test { name, config, server, output } => {
                 test(name, config.as_deref(), server, *output).await
             }
         }
     })
-}
-
-fn label(service: &ServiceKey) -> String {
-    escape::line(&format!("{}/{}/{}", service.namespace(), service.group(), service.name())).into_owned()
-}
-
-fn print_some(heading: &str, lines: &[String]) {
-    print_line(heading);
-    lines.iter().take(MAX_NAMED).for_each(|line| print_line(&format!("- {line}")));
-    if lines.len() > MAX_NAMED {
-        print_line(&format!("- and {} more", lines.len() - MAX_NAMED));
-    }
 }
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
@@ -99,13 +100,42 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     }
     sites.sort_by(|a, b| (&a.1.name, a.0).cmp(&(&b.1.name, b.0)));
     let mut services = server.call(&ListServiceSummaries::default()).await?.data.services;
-    services.retain(|service| !service.fallback_sites.is_empty());
-    services.sort_by_key(|service| service.health.state != Some(ServiceState::Down));
+    services.retain(|service| service.destination.is_some());
+    let evacuations = warn_if_unknown("the evacuations", server.call(&ListEvacuations {}).await);
+    let evacuations = evacuations.map(|response| response.data);
+    let gaps = warn_if_unknown("the services without a copy", server.call(&ListSiteGaps::default()).await);
+    let gaps = gaps.map(|response| response.data.sites);
+    services
+        .sort_by_key(|service| (service.health.state != Some(ServiceState::Down), service.subscribers == 0));
     let members: Vec<_> =
         sites.iter().map(|(member, site)| json!({"member": member, "site": site})).collect();
-    if output.print(&json!({"members": members, "fallingBack": services}))? || sites.is_empty() {
+    let all = json!({"members": members, "fallingBack": services, "evacuations": evacuations, "gaps": gaps});
+    if output.print(&all)? {
         return Ok(exit::OK);
     }
+    if !sites.is_empty() {
+        print_members(&sites);
+        print_fallbacks(&services);
+    }
+    for evacuation in evacuations.iter().flatten() {
+        let since = format_utc(evacuation.since, "%F %T UTC");
+        let user = evacuation.user.as_ref().map(|user| format!(", by {user}")).unwrap_or_default();
+        print_line(&format!(
+            "\n{}",
+            escape::line(&format!("Evacuated since {since}{user}: {}", evacuation.scope))
+        ));
+    }
+    for SiteGaps { site, gaps } in gaps.iter().flatten().filter(|site| !site.gaps.is_empty()) {
+        print_some(&format!("\nServices that cannot fall back to {site}:"), gaps);
+    }
+    Ok(exit::OK)
+}
+
+fn warn_if_unknown<T>(what: &str, result: Result<T, impl std::fmt::Display>) -> Option<T> {
+    result.map_err(|failure| warn(format!("{what} are not known: {failure}"))).ok()
+}
+
+fn print_members(sites: &[(&String, SiteStatus)]) {
     let cells = |(member, site): &(&String, SiteStatus)| {
         let age = format_duration(site.age_millis) + if site.silent { " (silent)" } else { "" };
         let counts = [site.services, site.copies, site.skipped].map(|number| number.to_string());
@@ -113,19 +143,25 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
         [site.name.clone(), (*member).clone()].into_iter().chain(counts).chain([age, error]).collect()
     };
     rows(&["SITE", "MEMBER", "SERVICES", "COPIES", "SKIPPED", "AGE", "ERROR"], sites.iter().map(cells));
+}
+
+fn print_fallbacks(services: &[ServiceSummary]) {
     let line = |service: &ServiceSummary| {
-        let state = service.health.state.unwrap_or(ServiceState::Unknown).as_str();
-        format!(
-            "{} is {state} here; its calls go to {}",
-            label(&service.name.0),
-            service.fallback_sites.join(", ")
-        )
+        let destination = service.destination.as_ref()?;
+        let name = label(&service.name.0);
+        let state = match destination.reason {
+            DestinationReason::Absent if service.subscribers == 0 => {
+                return Some(format!("{name} runs only at other sites, and has no subscriber here"));
+            }
+            DestinationReason::Evacuation => "evacuated",
+            _ => service.health.state.unwrap_or(ServiceState::Unknown).as_str(),
+        };
+        Some(format!("{name} is {state} here; {destination}"))
     };
-    match &services.iter().map(line).collect::<Vec<_>>()[..] {
+    match &services.iter().filter_map(line).collect::<Vec<_>>()[..] {
         [] => print_line("\nNo service that you may read falls back."),
         lines => print_some("\nServices that fall back:", lines),
     }
-    Ok(exit::OK)
 }
 
 fn find_site(settings: &Settings, name: &str) -> Result<SiteSettings, Failure> {
@@ -143,6 +179,8 @@ struct TestReport {
     urls: Vec<UrlTest>,
     /// Each with its reason; `None` if they are not known.
     would_fall_back: Option<Vec<String>>,
+    /// `None` if they are not known.
+    gaps: Option<Vec<CoverageGap>>,
     connections: Vec<ConnectionTest>,
 }
 
@@ -174,6 +212,9 @@ impl TestReport {
             None => {}
             Some([]) => print_line("\nNo service would fall back now."),
             Some(lines) => print_some("\nServices that can fall back at once:", lines),
+        }
+        if let Some(gaps) = self.gaps.as_ref().filter(|gaps| !gaps.is_empty()) {
+            print_some("\nServices that could not fall back:", gaps);
         }
         if self.connections.is_empty() {
             return;
@@ -226,6 +267,9 @@ async fn test(
         report.would_fall_back = immediate_fallbacks(server, listing).await;
         report.connections = connect_to_some(listing).await;
     }
+    if let Some(listing) = &first {
+        report.gaps = gaps(server, &site, listing).await;
+    }
     if !output.print(&json!(report))? {
         report.print();
     }
@@ -238,8 +282,20 @@ async fn test(
     if !report.is_reachable() {
         warn("callers here may not reach that site's instances; check the routes and firewalls between them");
     }
+    if let Some(mistake) = report.gaps.iter().flatten().find(|gap| gap.is_mistake()) {
+        return Err(Failure::failed(escape::line(&format!(
+            "the site {name} cannot take the calls of {mistake}"
+        ))));
+    }
     let is_well = report.is_reachable() && report.urls.iter().all(|url| url.error.is_none());
     Ok(if is_well { exit::OK } else { exit::FAILED })
+}
+
+/// Compares `listing` with the own services.
+async fn gaps(server: &NodeClient, site: &SiteSettings, listing: &Listing) -> Option<Vec<CoverageGap>> {
+    let own = warn_if_unknown("the services without a copy", server.call(&ListSiteGaps { own: true }).await)?;
+    let copies: Vec<_> = listing.services().map(|(key, list)| ServiceEndpoints::new(key, list)).collect();
+    Some(find_gaps(&site.scope, &own.data.own_services, &copies))
 }
 
 /// Describes the services of `listing` that have no working instance here.

@@ -1,0 +1,145 @@
+//! `/v3/admin/muster/sites/evacuations`: moves the calls of a scope to the other sites, and back.
+
+use super::sites::authorize_scope;
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::router::Table;
+use crate::http::{codes, survey};
+use http::StatusCode;
+use muster_api::sites::{
+    EndEvacuation, Evacuate, EvacuationGap, EvacuationPlan, ListEvacuations, PlanEvacuation,
+};
+use muster_core::ServiceKey;
+use muster_core::access::Action;
+use muster_core::naming::Shortfall;
+use muster_core::persist::Command;
+use muster_core::sites::{Evacuation, EvacuationScope, MAX_EVACUATIONS};
+use muster_protocols::http::V3;
+use muster_protocols::route;
+use std::collections::BTreeSet;
+
+const MAX_LISTED_GAPS: usize = 10_000;
+/// Maximum number of gaps that a refusal names.
+const MAX_NAMED_GAPS: usize = 5;
+
+pub(super) fn routes(table: &mut Table<'_>) {
+    route!(table, V3, ListEvacuations => list);
+    route!(table, V3, PlanEvacuation => async plan);
+    route!(table, V3, Evacuate => async begin);
+    route!(table, V3, EndEvacuation => async end);
+}
+
+fn list(call: &Call<'_>, _: ListEvacuations) -> Result<Vec<Evacuation>, ApiError> {
+    call.app.lists.ensure_all_current()?;
+    let published = call.app.published();
+    let is_visible = |evacuation: &&Evacuation| {
+        let scope = evacuation.scope.scope();
+        let has_readable_service = |id: &String| {
+            scope.namespace.matches(id)
+                && call.principal.can_see_namespace(id)
+                && published.index(id).all.iter().any(|key| scope.covers_service(key) && call.may_read(key))
+        };
+        super::sites::resources(&scope).all(|resource| call.may_read(resource))
+            || published.namespaces().iter().any(has_readable_service)
+    };
+    Ok(published.evacuations().iter().filter(is_visible).cloned().collect())
+}
+
+fn authorize(call: &Call<'_>, action: Action, scope: &EvacuationScope) -> Result<(), ApiError> {
+    scope.validate().map_err(|error| ApiError::illegal(error.to_string()))?;
+    authorize_scope(call, action, &scope.scope())
+}
+
+fn exists(call: &Call<'_>, scope: &EvacuationScope) -> bool {
+    let id = scope.id();
+    call.app.published().evacuations().iter().any(|evacuation| evacuation.scope.id() == id)
+}
+
+async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Result<EvacuationPlan, ApiError> {
+    authorize(call, Action::Read, &scope)?;
+    survey_scope(call, &scope).await
+}
+
+async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
+    call.app.lists.ensure_all_current()?;
+    let published = call.app.naming.published().clone();
+    let scope = scope.scope();
+    let scan = move || {
+        let mut services = published.snapshots(|snapshot| scope.covers_service(&snapshot.key));
+        services.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        let mut plan = EvacuationPlan::default();
+        let mut sites = BTreeSet::new();
+        for service in services {
+            let Some(outlook) = service.evacuation_outlook() else { continue };
+            plan.services += 1;
+            sites.extend(outlook.sites);
+            let room = MAX_LISTED_GAPS - plan.gaps.len();
+            plan.omitted_gaps += outlook.shortfalls.len().saturating_sub(room);
+            plan.gaps.extend(outlook.shortfalls.into_iter().take(room).map(|one| gap(&service.key, one)));
+        }
+        EvacuationPlan { sites: sites.into_iter().collect(), ..plan }
+    };
+    survey::offload(call, scan).await
+}
+
+fn gap(service: &ServiceKey, Shortfall { cluster, instances, copies }: Shortfall) -> EvacuationGap {
+    EvacuationGap {
+        namespace_id: service.namespace().to_owned(),
+        group_name: service.group().to_owned(),
+        service_name: service.name().to_owned(),
+        cluster_name: cluster.map(|name| name.to_string()),
+        instances,
+        copies,
+    }
+}
+
+/// Returns why a plan needs `force`.
+fn objection(scope: &EvacuationScope, plan: &EvacuationPlan) -> Option<String> {
+    if plan.services == 0 {
+        return Some(format!("no service in {scope} has an instance in service here"));
+    }
+    let describe = |gap: &EvacuationGap| {
+        let service = ServiceKey::new(&gap.namespace_id, &gap.group_name, &gap.service_name);
+        let cluster = gap.cluster_name.as_ref().map(|name| format!("the service cluster {name} of "));
+        let cause = match gap.copies {
+            0 => "has nowhere to go".to_owned(),
+            copies => format!("has {} instances here, and {copies} elsewhere", gap.instances),
+        };
+        format!("{}{service} {cause}", cluster.unwrap_or_default())
+    };
+    let mut named: Vec<_> = plan.gaps.iter().take(MAX_NAMED_GAPS).map(describe).collect();
+    let further = plan.gaps.len() + plan.omitted_gaps - named.len();
+    named.extend((further > 0).then(|| format!("and {further} more")));
+    (!named.is_empty()).then(|| named.join("; "))
+}
+
+async fn begin(call: &Call<'_>, Evacuate { scope, force }: Evacuate) -> Result<EvacuationPlan, ApiError> {
+    authorize(call, Action::Write, &scope)?;
+    // Otherwise, concurrent requests would all find room.
+    let _guard = call.app.naming.lock_bindings().await;
+    call.app.naming.read_barrier().await?;
+    let plan = survey_scope(call, &scope).await?;
+    if let Some(objection) = objection(&scope, &plan).filter(|_| !force) {
+        let text = format!("{objection}. Nothing was changed. Correct the scope, or set force");
+        return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+    }
+    if call.app.published().evacuations().len() >= MAX_EVACUATIONS && !exists(call, &scope) {
+        let text =
+            format!("there are already {MAX_EVACUATIONS} evacuations; end one. See `muster site list`");
+        return Err(ApiError::illegal(text));
+    }
+    let user = call.principal.account.as_ref().map(|account| account.name.to_string());
+    let evacuation = Evacuation { scope, since: call.app.clock.date(), user };
+    call.app.naming.propose::<()>(Command::Evacuate(Box::new(evacuation))).await?;
+    Ok(plan)
+}
+
+async fn end(call: &Call<'_>, EndEvacuation { scope }: EndEvacuation) -> Result<String, ApiError> {
+    authorize(call, Action::Write, &scope)?;
+    call.app.naming.read_barrier().await?;
+    if !exists(call, &scope) {
+        return Err(ApiError::illegal(format!("no evacuation has exactly {scope}; see `muster site list`")));
+    }
+    call.app.naming.propose::<()>(Command::EndEvacuation(Box::new(scope))).await?;
+    Ok("ok".into())
+}
