@@ -24,6 +24,11 @@ impl WildcardPattern {
         self.0.iter().all(String::is_empty)
     }
 
+    /// Returns the text with which every match begins.
+    pub fn prefix(&self) -> &str {
+        self.0.first().map_or("", String::as_str)
+    }
+
     /// Returns whether `text` matches, in time linear in the text and the pattern.
     pub fn matches(&self, text: &str) -> bool {
         let Some((first, rest)) = self.0.split_first() else { return true };

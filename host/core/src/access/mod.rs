@@ -12,6 +12,7 @@ mod provider;
 mod record;
 mod resource_pattern;
 mod resource_ref;
+mod rule_index;
 
 pub use command::AccessCommand;
 pub use known_login::{KnownLogin, logins_of};

@@ -2,11 +2,12 @@
 
 use super::resource_pattern::ResourcePattern;
 use super::resource_ref::{CONFIG, NAMING, ResourceRef};
+use super::rule_index::RuleIndex;
 use super::{Action, ResourceKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The actions that a permission allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -152,14 +153,19 @@ struct PermissionRule {
 
 /// All permissions of a principal.
 #[derive(Clone, Debug, Default)]
-pub struct PermissionSet(Vec<PermissionRule>);
+pub struct PermissionSet {
+    rules: Vec<PermissionRule>,
+    /// Built by the first decision, because accounts are rebuilt at every change of a role.
+    index: OnceLock<RuleIndex>,
+}
 
 impl PermissionSet {
     /// Adds the permissions of `holder`.
     #[must_use]
     pub fn with<'p>(mut self, holder: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
         let holder: Arc<str> = holder.into();
-        self.0.extend(permissions.into_iter().filter_map(|permission| {
+        self.index.take();
+        self.rules.extend(permissions.into_iter().filter_map(|permission| {
             let resource = ResourcePattern::parse(&permission.resource)?;
             Some(PermissionRule { holder: holder.clone(), permission: permission.clone(), resource })
         }));
@@ -170,11 +176,17 @@ impl PermissionSet {
     ///
     /// Any permission on a namespace or on something in it allows seeing that the namespace exists.
     pub fn find_match(&self, action: Action, resource: &ResourceRef<'_>) -> Option<(&str, &Permission)> {
-        let allows = |rule: &&PermissionRule| match (action, resource.kind) {
-            (Action::Read, ResourceKind::Namespaces) => rule.resource.matches_namespace(resource.name),
-            _ => rule.permission.action.includes(action) && rule.resource.matches(resource),
+        let rule = if (action, resource.kind) == (Action::Read, ResourceKind::Namespaces) {
+            self.rules.iter().find(|rule| rule.resource.matches_namespace(resource.name))?
+        } else {
+            let build = || RuleIndex::new(self.rules.iter().map(|rule| rule.resource.prefixes()));
+            let allows = |at: usize| {
+                let rule = &self.rules[at];
+                rule.permission.action.includes(action) && rule.resource.matches(resource)
+            };
+            &self.rules[self.index.get_or_init(build).first(resource, allows)?]
         };
-        self.0.iter().find(allows).map(|rule| (&*rule.holder, &rule.permission))
+        Some((&rule.holder, &rule.permission))
     }
 
     /// Returns whether any permission allows `action` on the resource.
@@ -184,11 +196,13 @@ impl PermissionSet {
 
     /// Returns whether `action` could be allowed on some resource of this kind.
     pub fn allows_any(&self, action: Action, kind: ResourceKind) -> bool {
-        self.0.iter().any(|rule| rule.permission.action.includes(action) && rule.resource.matches_kind(kind))
+        self.rules
+            .iter()
+            .any(|rule| rule.permission.action.includes(action) && rule.resource.matches_kind(kind))
     }
 
     pub(super) fn allows_any_in(&self, action: Action, kind: ResourceKind, namespace: &str) -> bool {
-        self.0.iter().any(|rule| {
+        self.rules.iter().any(|rule| {
             rule.permission.action.includes(action) && rule.resource.matches_kind_in(kind, namespace)
         })
     }

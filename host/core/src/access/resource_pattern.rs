@@ -81,6 +81,11 @@ impl ResourcePattern {
         is_usable.then_some(Self { kinds, namespace, group, name })
     }
 
+    /// Returns the texts with which the namespace, the group and the name of every match begin.
+    pub(super) fn prefixes(&self) -> [&str; 3] {
+        [&self.namespace, &self.group, &self.name].map(WildcardPattern::prefix)
+    }
+
     /// Returns whether it matches some resources of this kind.
     pub(super) fn matches_kind(&self, resource_kind: ResourceKind) -> bool {
         self.kinds.contains(&resource_kind)
