@@ -8,6 +8,7 @@ pub(crate) mod pacing;
 mod test_prober;
 mod trial;
 
+pub(crate) use test_prober::MAX_QUEUED_PROBES;
 pub use test_prober::TestProber;
 
 use crate::naming::NamingHandle;

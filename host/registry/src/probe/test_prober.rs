@@ -13,12 +13,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of concurrent probes.
 const MAX_PROBES: usize = 256;
+/// Those of them that comparisons may take, so that a single test finds room meanwhile.
+pub(crate) const MAX_QUEUED_PROBES: usize = 192;
 
 /// Runs probes whose results change nothing. Cheap to clone.
 #[derive(Clone)]
 pub struct TestProber {
     context: ProbeContext,
     permits: Arc<Semaphore>,
+    queued_permits: Arc<Semaphore>,
 }
 
 impl TestProber {
@@ -26,7 +29,8 @@ impl TestProber {
     pub fn new(plugins: PluginHost, secrets: SecretStore, targets: Arc<TargetAllowList>) -> Self {
         // Without trials, only the active versions run.
         let context = ProbeContext { plugins, secrets, targets, trials: Default::default() };
-        Self { context, permits: Arc::new(Semaphore::new(MAX_PROBES)) }
+        let [permits, queued_permits] = [MAX_PROBES, MAX_QUEUED_PROBES].map(Semaphore::new).map(Arc::new);
+        Self { context, permits, queued_permits }
     }
 
     /// Returns what a probe needs and the permit for one, or `None` if the concurrency limit is reached.
@@ -41,8 +45,28 @@ impl TestProber {
         checker: Arc<CheckerSettings>,
         timeout: Millis,
     ) -> Option<ProbeReport> {
-        let (context, permit) = self.reserve()?;
-        let report = ProbeRunner::new(context).probe(target, checker, timeout, Vec::new());
+        self.run_with(self.reserve()?.1, target, checker, timeout).await
+    }
+
+    /// Like [`Self::run`], but waits for room.
+    pub(crate) async fn run_queued(
+        &self,
+        target: Arc<Target>,
+        checker: Arc<CheckerSettings>,
+        timeout: Millis,
+    ) -> Option<ProbeReport> {
+        let _share = self.queued_permits.acquire().await.ok()?;
+        self.run_with(self.permits.clone().acquire_owned().await.ok()?, target, checker, timeout).await
+    }
+
+    async fn run_with(
+        &self,
+        permit: OwnedSemaphorePermit,
+        target: Arc<Target>,
+        checker: Arc<CheckerSettings>,
+        timeout: Millis,
+    ) -> Option<ProbeReport> {
+        let report = ProbeRunner::new(self.context.clone()).probe(target, checker, timeout, Vec::new());
         let task = self.context.plugins.guest_runtime().spawn(async move {
             // The probe outlives a caller that goes away, so it holds the permit itself.
             let _permit = permit;

@@ -2,7 +2,10 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use futures_util::{FutureExt, StreamExt, stream};
+use crate::probe::MAX_QUEUED_PROBES;
+use arcstr::ArcStr;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use muster_api::naming::{
     BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, PlannedChecks, format_address,
 };
@@ -11,19 +14,64 @@ use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, S
 use muster_core::facts::LIKELY_MISTAKE;
 use muster_core::health::CheckRules;
 use muster_core::named_check::SelectedCheck;
-use muster_core::naming::CoveredInstance;
+use muster_core::naming::{CoveredInstance, ProbeReport};
 use muster_core::plugin::{Outcome, PluginKind, Verdict};
 use muster_core::service::CheckerSettings;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Number of concurrent probes.
-/// It is the default of `health.max-in-flight-per-host`, as all may go to one host.
-const CONCURRENCY: usize = 32;
+/// Maximum number of concurrent probes of one host: the default of `health.max-in-flight-per-host`.
+const MAX_PROBES_PER_HOST: usize = 32;
 
 /// An instance, with its service and the position of that in the result.
 type Job = (usize, ServiceKey, CoveredInstance);
+
+/// An instance to probe, and those for which its verdict holds too if it is shareable.
+type Group = (Job, Vec<Job>);
+
+/// The groups that have yet to be probed.
+#[derive(Default)]
+struct ProbeQueue {
+    ready: VecDeque<Group>,
+    /// The number of running probes of each host, and the groups that wait for one of them to end.
+    hosts: HashMap<ArcStr, (usize, Vec<Group>)>,
+}
+
+impl ProbeQueue {
+    /// Groups the instances whose probes would be equal, as the scheduler does.
+    fn new(check: &SelectedCheck, jobs: Vec<Job>) -> Self {
+        let mut groups = BTreeMap::<_, Vec<Job>>::new();
+        for job in jobs {
+            let (_, key, CoveredInstance { instance, profile, .. }) = &job;
+            let target = (check.port_of(instance), instance.ip.clone(), key.namespace().to_owned());
+            groups.entry((target, profile.timeout, profile.fall)).or_default().push(job);
+        }
+        let ready = groups.into_values().filter_map(|mut jobs| Some((jobs.pop()?, jobs))).collect();
+        Self { ready, ..Self::default() }
+    }
+
+    /// Returns the next group whose host has room.
+    fn start(&mut self) -> Option<Group> {
+        loop {
+            let group = self.ready.pop_front()?;
+            let ((_, _, covered), _) = &group;
+            let (running, waiting) = self.hosts.entry(covered.instance.ip.clone()).or_default();
+            if *running < MAX_PROBES_PER_HOST {
+                *running += 1;
+                return Some(group);
+            }
+            waiting.push(group);
+        }
+    }
+
+    fn finish(&mut self, host: &str) {
+        if let Some((running, waiting)) = self.hosts.get_mut(host) {
+            *running -= 1;
+            self.ready.extend(waiting.pop());
+        }
+    }
+}
 
 pub(super) async fn run(
     call: &Call<'_>,
@@ -121,35 +169,46 @@ async fn probe_all(call: &Call<'_>, check: &SelectedCheck, jobs: Vec<Job>, resul
         // The probes would time out meanwhile. They report a failure to compile.
         let _ = plugin.compile().await;
     }
-    let probes = stream::iter(jobs).map(|job| probe(call, check, checker.clone(), job).boxed());
-    let mut verdicts = probes.buffer_unordered(CONCURRENCY).boxed();
-    while let Some(probed) = verdicts.next().await {
-        if let Some(((position, _, covered), verdict)) = probed {
-            count(&mut result.services[position], check, &covered, &verdict);
-            // One example is enough, since all instances run the same check.
-            if result.warnings.is_empty() {
-                let mistake = verdict.facts.into_iter().find(|(name, _)| name == LIKELY_MISTAKE);
-                result.warnings.extend(mistake.map(|(_, message)| message));
-            }
+    let mut queue = ProbeQueue::new(check, jobs);
+    let mut running = FuturesUnordered::new();
+    loop {
+        while running.len() < MAX_QUEUED_PROBES
+            && let Some(group) = queue.start()
+        {
+            let checker = checker.clone();
+            running.push(async move { (probe(call, check, checker, &group.0).await, group) }.boxed());
+        }
+        let Some((report, (job, mut followers))) = running.next().await else { return };
+        queue.finish(&job.2.instance.ip);
+        let Some(ProbeReport { verdict, is_shareable, .. }) = report else { continue };
+        if !is_shareable {
+            queue.ready.extend(followers.drain(..).map(|follower| (follower, Vec::new())));
+        }
+        for (position, _, covered) in followers.iter().chain([&job]) {
+            count(&mut result.services[*position], check, covered, &verdict);
+        }
+        // One example is enough, since all instances run the same check.
+        if result.warnings.is_empty() {
+            let mistake = verdict.facts.into_iter().find(|(name, _)| name == LIKELY_MISTAKE);
+            result.warnings.extend(mistake.map(|(_, message)| message));
         }
     }
 }
 
-/// Returns `None` if the node is too busy to probe.
+/// Returns `None` if the node is shutting down.
 async fn probe(
     call: &Call<'_>,
     check: &SelectedCheck,
     checker: Arc<CheckerSettings>,
-    job: Job,
-) -> Option<(Job, Verdict)> {
-    let (_, key, CoveredInstance { instance, profile, .. }) = &job;
+    (_, key, CoveredInstance { instance, profile, .. }): &Job,
+) -> Option<ProbeReport> {
     let target = Arc::new(check.target(key, instance));
-    let mut verdict = call.app.prober.run(target.clone(), checker.clone(), profile.timeout).await?.verdict;
+    let report = call.app.prober.run_queued(target.clone(), checker.clone(), profile.timeout).await?;
     // The check itself would tolerate one failure, such as the slow first response of a JVM.
-    if verdict.outcome == Outcome::Failed && profile.fall > 1 {
-        verdict = call.app.prober.run(target, checker, profile.timeout).await?.verdict;
+    if report.verdict.outcome == Outcome::Failed && profile.fall > 1 {
+        return call.app.prober.run_queued(target, checker, profile.timeout).await;
     }
-    Some((job, verdict))
+    Some(report)
 }
 
 fn count(service: &mut ComparedService, check: &SelectedCheck, covered: &CoveredInstance, verdict: &Verdict) {
