@@ -223,6 +223,28 @@ impl NamingHandle {
         response.await.map_err(|_| NamingError::Stopped)
     }
 
+    /// Runs `work` until it has removed all `items`, and lets other requests run between its steps.
+    ///
+    /// # Errors
+    /// See [`Self::step`].
+    pub async fn in_steps<I, T, F>(&self, mut items: Vec<I>, mut work: F) -> Result<Vec<T>, NamingError>
+    where
+        I: Send + 'static,
+        T: Send + 'static,
+        F: Fn(&Naming, &mut Vec<I>) -> T + Send + 'static,
+    {
+        let mut results = Vec::new();
+        while !items.is_empty() {
+            let result;
+            (result, items, work) =
+                self.step(move |naming, _| (work(naming, &mut items), items, work)).await?;
+            results.push(result);
+            // A step that runs inline never yields.
+            tokio::task::yield_now().await;
+        }
+        Ok(results)
+    }
+
     /// Runs `work` that must not be lost, however long the state is overloaded. Returns without running it
     /// only if the node is shutting down.
     pub async fn step_eventually(&self, work: impl FnOnce(&mut Naming, Millis) + Send + 'static) {

@@ -126,6 +126,11 @@ impl PublishedServices {
         self.services.iter().map(|entry| entry.value().clone()).collect()
     }
 
+    /// Returns the keys of all services, unordered.
+    pub fn keys(&self) -> Vec<ServiceKey> {
+        self.services.iter().map(|entry| entry.key().clone()).collect()
+    }
+
     /// Returns whether any service is ephemeral.
     pub(crate) fn has_ephemeral(&self) -> bool {
         self.services.iter().any(|entry| entry.snapshot.ephemeral && entry.snapshot.exists_here())

@@ -112,8 +112,11 @@ impl ActivityMonitor {
             View::Overview => stale = self.stale.run(self.registry.clock.date()).await?,
             View::Members => {
                 memory_bytes = tokio::task::spawn_blocking(machine::process).await.ok()?.resident;
-                let count = self.registry.naming.step(|naming, _| naming.own_check_count());
-                checks = timeout(NAMING_TIMEOUT, count).await.ok().and_then(Result::ok);
+                let services = self.registry.published().keys();
+                let counts =
+                    self.registry.naming.in_steps(services, muster_core::naming::Naming::take_check_count);
+                let counts = timeout(NAMING_TIMEOUT, counts).await.ok().and_then(Result::ok);
+                checks = counts.map(|counts| counts.into_iter().sum());
             }
         }
         let started_at = self.started_at.0;

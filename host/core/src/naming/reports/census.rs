@@ -1,7 +1,7 @@
 //! Counts of subscribers, clients and checks on this node.
 
 use crate::ids::{ClientId, ServiceKey};
-use crate::naming::Naming;
+use crate::naming::{MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -27,8 +27,6 @@ pub struct SubscribedApplications {
 pub struct ClientUsage {
     /// The client.
     pub id: ClientId,
-    /// Time of its last activity.
-    pub last_seen: Millis,
     /// Number of its instances.
     pub instances: usize,
     /// Number of its subscriptions on this node.
@@ -66,40 +64,68 @@ impl Naming {
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
-    /// Returns the ephemeral clients that this node is responsible for, counting only the services for which
-    /// `is_visible` holds. Clients without any are omitted.
-    pub fn own_clients(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientUsage> {
+    /// Returns the ephemeral clients that this node is responsible for, with the time of their last activity.
+    pub fn own_clients(&self) -> Vec<(ClientId, Millis)> {
         let own =
             self.registry.clients.iter().filter(|(id, _)| id.is_ephemeral() && self.is_responsible_for(id));
-        let usages = own.map(|(id, client)| {
-            let services = client.services.iter().filter(|key| is_visible(key));
-            let publications = services.filter_map(|key| self.registry.find(id, key));
-            ClientUsage {
-                id: id.clone(),
-                last_seen: client.last_contact.at(),
-                instances: publications.map(|publication| publication.instances.len()).sum(),
-                subscriptions: client.subscriptions().filter(|entry| is_visible(&entry.service)).count(),
-            }
-        });
-        usages.filter(|usage| usage.instances + usage.subscriptions > 0).collect()
+        own.map(|(id, client)| (id.clone(), client.last_contact.at())).collect()
     }
 
-    /// Returns the number of instances that this node probes.
-    pub fn own_check_count(&self) -> usize {
-        let counts = self.registry.services.iter().map(|(key, service)| {
+    /// Removes as many of `clients` as fit into one step, and counts their use of the services for which
+    /// `is_visible` holds. Clients without any are omitted.
+    pub fn take_usages(
+        &self,
+        clients: &mut Vec<ClientId>,
+        is_visible: impl Fn(&ServiceKey) -> bool,
+    ) -> Vec<ClientUsage> {
+        let mut found = Vec::new();
+        let mut work = 0;
+        while work < MAX_STEP_ITEMS
+            && let Some(id) = clients.pop()
+        {
+            let mut is_visible = |key: &ServiceKey| {
+                work += 1;
+                is_visible(key)
+            };
+            if let Some(client) = self.registry.clients.get(&id) {
+                let services = client.services.iter().filter(|key| is_visible(key));
+                let publications = services.filter_map(|key| self.registry.find(&id, key));
+                let instances = publications.map(|publication| publication.instances.len()).sum();
+                let subscriptions = client.subscriptions().filter(|entry| is_visible(&entry.service)).count();
+                found.extend((instances + subscriptions > 0).then_some(ClientUsage {
+                    id,
+                    instances,
+                    subscriptions,
+                }));
+            }
+            work += 1;
+        }
+        found
+    }
+
+    /// Removes as many of `services` as fit into one step, and counts their instances that this node probes.
+    pub fn take_check_count(&self, services: &mut Vec<ServiceKey>) -> usize {
+        let mut count = 0;
+        let mut work = 0;
+        while work < MAX_STEP_ITEMS
+            && let Some(key) = services.pop()
+        {
+            work += 1;
+            let Some(service) = self.registry.services.get(&key) else { continue };
             let mut clusters = BTreeMap::new();
-            let own = service.publications.iter().filter(|(client, _)| self.checks.ring().owns(client));
-            let all = own.flat_map(|(client, publication)| self.checks.targets_of(key, client, publication));
+            let publications = service.publications.iter().inspect(|(_, one)| work += one.instances.len());
+            let own = publications.filter(|(client, _)| self.checks.ring().owns(client));
+            let all = own.flat_map(|(client, publication)| self.checks.targets_of(&key, client, publication));
             let probed = all.filter(|(_, target)| target.is_some()).filter(|(instance, _)| {
-                let candidates = || self.checks.candidates(self.registry.view(key), &instance.cluster);
+                let candidates = || self.checks.candidates(self.registry.view(&key), &instance.cluster);
                 let checks = clusters.entry(instance.cluster.clone()).or_insert_with(candidates);
                 checks
                     .iter()
                     .find(|check| check.selects(instance))
                     .is_some_and(|check| !check.settings.checker.is_none())
             });
-            probed.count()
-        });
-        counts.sum()
+            count += probed.count();
+        }
+        count
     }
 }

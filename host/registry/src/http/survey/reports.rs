@@ -41,13 +41,9 @@ impl LocalReport {
         affected.sort();
         affected.dedup();
         affected.truncate(MAX_SERVICES);
-        while !affected.is_empty() {
-            let step = app.naming.step(move |naming, _| (naming.take_applications(&mut affected), affected));
-            let (page, rest) = step.await.ok()?;
-            report.consumers.extend(page);
-            affected = rest;
-            tokio::task::yield_now().await;
-        }
+        let pages =
+            app.naming.in_steps(affected, muster_core::naming::Naming::take_applications).await.ok()?;
+        report.consumers.extend(pages.into_iter().flatten());
         Some(report)
     }
 

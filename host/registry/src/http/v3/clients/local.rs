@@ -112,25 +112,29 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
     let ClientsQuery { services, search } = query;
     let wants_all = services.is_none();
     let is_visible = move |key: &ServiceKey| services.as_ref().is_none_or(|visible| visible.contains(key));
-    let usages = app.naming.step(move |naming, _| naming.own_clients(is_visible)).await.ok()?;
-    let by_id: HashMap<&ClientId, &ClientUsage> = usages.iter().map(|usage| (&usage.id, usage)).collect();
-    let connections = app.grpc.clients_newest_first().into_iter().filter_map(|connection| {
-        let summary = connection_summary(app, &connection);
-        match by_id.get(&ClientId::Connection(connection.id.clone())) {
-            Some(usage) => Some(with_usage(summary, usage)),
-            None => wants_all.then_some(summary),
-        }
-    });
-    let addresses = usages.iter().filter(|usage| matches!(usage.id, ClientId::Address { .. }));
+    let matches = |text: &str| search.is_empty() || text.to_lowercase().contains(&search);
+    let connections = app.grpc.clients_newest_first().into_iter();
+    let connections =
+        connections.map(|one| (ClientId::Connection(one.id.clone()), connection_summary(app, &one)));
+    let addresses = app.naming.step(|naming, _| naming.own_clients()).await.ok()?.into_iter();
     let addresses =
-        addresses.map(|usage| with_usage(address_summary(app, &usage.id, usage.last_seen), usage));
-    let matches = |client: &ClientSummary| {
-        search.is_empty()
-            || [&*client.client_id, &*client.ip, &*client.app]
-                .iter()
-                .any(|text| text.to_lowercase().contains(&search))
-    };
-    Some(connections.chain(addresses).filter(matches).collect())
+        addresses.filter(|(id, _)| matches!(id, ClientId::Address { .. })).map(|(id, last_seen)| {
+            let summary = address_summary(app, &id, last_seen);
+            (id, summary)
+        });
+    let found: Vec<_> = connections
+        .chain(addresses)
+        .filter(|(_, client)| matches(&client.client_id) || matches(&client.ip) || matches(&client.app))
+        .collect();
+    let ids = found.iter().map(|(id, _)| id.clone()).collect();
+    let usages =
+        app.naming.in_steps(ids, move |naming, ids| naming.take_usages(ids, &is_visible)).await.ok()?;
+    let by_id: HashMap<_, _> = usages.iter().flatten().map(|usage| (&usage.id, usage)).collect();
+    let listed = found.into_iter().filter_map(|(id, summary)| match by_id.get(&id) {
+        Some(usage) => Some(with_usage(summary, usage)),
+        None => (wants_all && matches!(id, ClientId::Connection(_))).then_some(summary),
+    });
+    Some(listed.collect())
 }
 
 /// Handles [`DISCONNECT`].

@@ -34,10 +34,8 @@ fn for_caller(call: &Call<'_>, client: ClientSummary, member: String) -> ClientS
 
 async fn list(call: &Call<'_>) -> HttpResult {
     let ListClientSummaries { search } = call.parse()?;
-    let services = (!client::may_read_all(&call.principal)).then(|| {
-        let all = call.app.published().all().into_iter().map(|service| service.snapshot.key.clone());
-        all.filter(|key| call.may_read(key)).collect()
-    });
+    let services = (!client::may_read_all(&call.principal))
+        .then(|| call.app.published().keys().into_iter().filter(|key| call.may_read(key)).collect());
     let query = ClientsQuery { services, search: search.unwrap_or_default().to_lowercase() };
     if !fits_in_response(&query) {
         return Err(ApiError::illegal(
