@@ -6,10 +6,12 @@ mod query;
 mod records;
 mod responder;
 mod roles;
+mod selection;
 mod sources;
 mod zone;
 
 pub use listener::DnsSockets;
 pub use responder::DnsResponder;
+pub use selection::Selection;
 pub use sources::{HostAddresses, Lookup, Sources};
 pub use zone::{Outcome, Transport, Zone};

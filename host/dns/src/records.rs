@@ -120,11 +120,22 @@ pub(crate) fn normalize(records: &mut Vec<Record<'_>>) {
     }
 }
 
-/// Puts records in random order, in which each comes first in proportion to its weight (Efraimidis and
+/// Draws at most `count` records, of which each comes next in proportion to its weight (Efraimidis and
 /// Spirakis). `random` yields numbers from 0 to 1.
-pub(crate) fn shuffle(records: &mut [Record<'_>], random: &mut dyn FnMut() -> f64) {
+pub(crate) fn draw<'a>(
+    records: &[Record<'a>],
+    count: usize,
+    random: &mut dyn FnMut() -> f64,
+) -> Vec<Record<'a>> {
     // The bits of positive floats are ordered like the floats.
-    records.sort_by_cached_key(|record| (random().ln() / record.weight).abs().to_bits());
+    let keys = records.iter().map(|record| (random().ln() / record.weight).abs().to_bits());
+    let mut drawn: Vec<_> = keys.zip(0..).collect();
+    if count < drawn.len() {
+        drawn.select_nth_unstable(count);
+        drawn.truncate(count);
+    }
+    drawn.sort_unstable();
+    drawn.into_iter().map(|(_, at): (u64, usize)| records[at]).collect()
 }
 
 /// Returns the size of a name without compression.

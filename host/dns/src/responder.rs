@@ -2,20 +2,28 @@
 
 use crate::host_cache::{HostCache, MAX_WAIT};
 use crate::roles;
+use crate::selection::Selection;
 use crate::sources::{Lookup, Sources};
 use crate::zone::{Outcome, Transport, Zone};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
-use muster_core::naming::{Calls, ServiceSnapshot};
-use muster_core::{Listed, Millis};
+use muster_core::naming::{Calls, Protection, ServiceSnapshot};
+use muster_core::{Listed, Millis, ServiceKey};
 use muster_registry::lists::ListBuilder;
 use muster_registry::naming::{NameMatch, PublishedServices};
 use muster_settings::Settings;
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// Smaller services are selected for each query.
+const MIN_CACHED_INSTANCES: usize = 64;
+const MAX_CACHED_SERVICES: usize = 256;
+
+/// A selection, with the snapshot and the setting that it was made for.
+type CachedSelection = (Weak<ServiceSnapshot>, Protection, Arc<Selection>);
 
 /// The lookups of host names that a response should wait for.
 pub(crate) struct PendingLookups(Vec<CancellationToken>);
@@ -25,6 +33,7 @@ pub(crate) struct PendingLookups(Vec<CancellationToken>);
 pub struct DnsResponder {
     zone: Zone,
     hosts: HostCache,
+    selections: quick_cache::sync::Cache<ServiceKey, CachedSelection>,
     published: Arc<PublishedServices>,
     lists: ListBuilder,
     status: Arc<NodeStatus>,
@@ -54,6 +63,7 @@ impl DnsResponder {
                 max_udp_size: dns.max_udp_size,
             },
             hosts: HostCache::new(Millis::from_secs(dns.ttl.as_secs())),
+            selections: quick_cache::sync::Cache::new(MAX_CACHED_SERVICES),
             held_until: clock.now() + settings.naming.options().restart_hold,
             published,
             lists,
@@ -143,20 +153,21 @@ impl DnsResponder {
             NameMatch::Service(key) if self.lists.ensure_callable(&key).is_err() => return Lookup::NotKnown,
             NameMatch::Service(key) => match self.published.get(&key) {
                 Some(service) => {
-                    let mut instances = self.select(&service.snapshot);
-                    let Some(role) = role else { return Lookup::Found(instances) };
+                    let selection = self.selection(&service.snapshot);
+                    let Some(role) = role else { return Lookup::Found(selection) };
+                    let mut instances = selection.instances.clone();
                     roles::retain(&mut instances, role);
                     if !instances.is_empty() {
-                        return Lookup::Found(instances);
+                        return Lookup::found(instances);
                     }
                     exists |=
                         service.snapshot.instances.iter().any(|instance| roles::has_role(instance, role));
-                    Lookup::Found(instances)
+                    Lookup::found(instances)
                 }
                 None => Lookup::Missing,
             },
             NameMatch::Ambiguous => Lookup::Ambiguous,
-            NameMatch::Empty => Lookup::Found(Vec::new()),
+            NameMatch::Empty => Lookup::found(Vec::new()),
             NameMatch::Missing => Lookup::Missing,
         };
         match (is_complete, exists) {
@@ -164,6 +175,23 @@ impl DnsResponder {
             (true, false) => Lookup::Missing,
             (true, true) => absent,
         }
+    }
+
+    /// Returns the result of [`Self::select`], which the queries for a large service share.
+    fn selection(&self, snapshot: &Arc<ServiceSnapshot>) -> Arc<Selection> {
+        let protection = self.lists.query("", false).protection;
+        let source = Arc::downgrade(snapshot);
+        if let Some((known, known_protection, selection)) = self.selections.get(&snapshot.key)
+            && known.ptr_eq(&source)
+            && known_protection == protection
+        {
+            return selection;
+        }
+        let selection = Arc::new(Selection::from(self.select(snapshot)));
+        if selection.instances.len() >= MIN_CACHED_INSTANCES {
+            self.selections.insert(snapshot.key.clone(), (source, protection, selection.clone()));
+        }
+        selection
     }
 
     /// Returns the instances that an SDK would choose from.

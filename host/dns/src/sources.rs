@@ -1,6 +1,7 @@
 //! The data sources of the zone, and the resolution of hosts to addresses.
 
 use crate::records::{self, Host};
+use crate::selection::Selection;
 use muster_core::Listed;
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -13,13 +14,20 @@ const MAX_FOLLOWED_INSTANCES: usize = 16_384;
 #[derive(Clone, Debug)]
 pub enum Lookup {
     /// The name exists, with these instances to serve.
-    Found(Vec<Listed>),
+    Found(Arc<Selection>),
     /// Several services have this name.
     Ambiguous,
     /// The name does not exist.
     Missing,
     /// The node cannot tell yet.
     NotKnown,
+}
+
+impl Lookup {
+    /// Returns the result for a name with these instances.
+    pub fn found(instances: Vec<Listed>) -> Self {
+        Self::Found(Arc::new(instances.into()))
+    }
 }
 
 /// The addresses of a host name: none if it does not exist, and `None` if the node cannot tell.
@@ -80,7 +88,7 @@ impl<'a> AddressSearch<'a> {
                 found.push(ip);
                 continue;
             }
-            for host in self.follow(&labels).iter().filter_map(|instance| Host::of(instance)) {
+            for host in self.follow(&labels).instances.iter().filter_map(|instance| Host::of(instance)) {
                 match host {
                     Host::Address(ip) => found.push(ip),
                     Host::Name(name) => names.push(name.to_ascii_lowercase()),
@@ -92,15 +100,15 @@ impl<'a> AddressSearch<'a> {
         found
     }
 
-    fn follow(&mut self, labels: &[String]) -> Vec<Listed> {
+    fn follow(&mut self, labels: &[String]) -> Arc<Selection> {
         match (self.followed < MAX_FOLLOWED_INSTANCES).then(|| (self.find)(labels)) {
-            Some(Lookup::Found(instances)) => {
-                self.followed += instances.len().max(1);
-                return instances;
+            Some(Lookup::Found(selection)) => {
+                self.followed += selection.instances.len().max(1);
+                return selection;
             }
             Some(Lookup::Ambiguous | Lookup::Missing) => {}
             Some(Lookup::NotKnown) | None => self.is_incomplete = true,
         }
-        Vec::new()
+        Arc::default()
     }
 }

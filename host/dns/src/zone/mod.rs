@@ -2,8 +2,8 @@
 
 use crate::query::{self, Header, Query};
 use crate::records::{self, A, AAAA, ADDRESS_LABEL, Content, Host, RECORD_SIZE, Record, SERVICE, name_size};
+use crate::selection::Selection;
 use crate::sources::{AddressSearch, Lookup, Sources};
-use muster_core::Listed;
 use simple_dns::rdata::{OPT, RData, SOA};
 use simple_dns::{
     CLASS, Label, Name, Packet, PacketFlag, QCLASS, QTYPE, Question, RCODE, ResourceRecord, TYPE,
@@ -148,7 +148,7 @@ impl Zone {
         if let Some(ip) = records::parse_address_name(labels) {
             let record =
                 (records::record_type_of(ip) == record_type).then(|| Record::new(Content::Address(ip), 1.0));
-            return response.add(&mut Vec::from_iter(record), self, sources.random);
+            return response.add(record.as_slice(), self, sources.random).0;
         }
         let is_protocol = |label: &String| label == "_tcp" || label == "_udp";
         let (name, has_records) = match labels {
@@ -163,9 +163,9 @@ impl Zone {
             name => (name, true),
         };
         match (sources.find)(name) {
-            Lookup::Found(instances) if has_records => match record_type {
-                A | AAAA => self.add_addresses(&instances, record_type, sources, response),
-                SERVICE => self.add_services(&instances, sources, response),
+            Lookup::Found(selection) if has_records => match record_type {
+                A | AAAA => self.add_addresses(&selection, record_type, sources, response),
+                SERVICE => self.add_services(&selection, sources, response),
                 _ => Outcome::Empty,
             },
             Lookup::Found(_) => Outcome::Empty,
@@ -179,15 +179,18 @@ impl Zone {
     /// Never answers with a CNAME: a forwarder would cache that its target has no address.
     fn add_addresses(
         &self,
-        instances: &[Listed],
+        selection: &Selection,
         record_type: u16,
         sources: Sources<'_>,
         response: &mut Response<'_>,
     ) -> Outcome {
+        if let Some(records) = selection.fixed_records(record_type) {
+            return response.add(records, self, sources.random).0;
+        }
         let mut search = AddressSearch::new(&sources, &self.domain);
         let mut records = Vec::new();
         let mut has_address = false;
-        for instance in instances {
+        for instance in &selection.instances {
             let mut addresses = Host::of(instance).map(|host| search.addresses(host)).unwrap_or_default();
             has_address |= !addresses.is_empty();
             addresses.retain(|ip| records::record_type_of(*ip) == record_type);
@@ -199,23 +202,31 @@ impl Zone {
         if search.is_incomplete && !has_address {
             return Outcome::NotKnown;
         }
-        response.add(&mut records, self, sources.random)
+        records::normalize(&mut records);
+        response.add(&records, self, sources.random).0
     }
 
     /// Adds SRV records, then the addresses of their targets while there is room.
     fn add_services(
         &self,
-        instances: &[Listed],
+        selection: &Selection,
         sources: Sources<'_>,
         response: &mut Response<'_>,
     ) -> Outcome {
-        let mut records = Vec::from_iter(instances.iter().filter_map(|instance| {
-            Some(Record::new(Content::Service(Host::of(instance)?, instance.port), instance.weight))
-        }));
+        let mut named = Vec::new();
+        let records = if let Some(records) = selection.fixed_records(SERVICE) {
+            records
+        } else {
+            named.extend(selection.instances.iter().filter_map(|instance| {
+                Some(Record::new(Content::Service(Host::of(instance)?, instance.port), instance.weight))
+            }));
+            records::normalize(&mut named);
+            &named
+        };
         let mut search = AddressSearch::new(&sources, &self.domain);
-        let outcome = response.add(&mut records, self, sources.random);
+        let (outcome, count) = response.add(records, self, sources.random);
         let mut seen = HashSet::new();
-        for record in records {
+        for record in &records[..count] {
             if let Content::Service(host, _) = record.content
                 && seen.insert(host)
                 && !response.add_target(&host.target(&self.domain), &search.addresses(host), self.ttl)
@@ -306,27 +317,20 @@ impl<'a> Response<'a> {
         self.flags_truncation = is_repeated || query.record_type == SERVICE;
     }
 
-    /// Adds the records that fit, in random order, and leaves only those in `records`.
+    /// Adds those of the normalized `records` that fit, in random order, and returns their number. Of SRV
+    /// records, they are the first.
     fn add(
         &mut self,
-        records: &mut Vec<Record<'_>>,
+        records: &[Record<'_>],
         zone: &Zone,
         random: &mut dyn FnMut() -> f64,
-    ) -> Outcome {
-        records::normalize(records);
+    ) -> (Outcome, usize) {
         // A load balancer needs the same part every time. Addresses that are flagged as truncated reach only
-        // simple clients, which should spread over all instances.
+        // simple clients, which should spread over all instances. They are all of one size.
         let is_stable = !self.flags_truncation || self.packet.questions[0].qtype == QTYPE::TYPE(TYPE::SRV);
-        if !is_stable {
-            records::shuffle(records, random);
-        }
         let total = records.len();
         let count = records.iter().take_while(|record| self.reserve(record.size(&zone.domain))).count();
-        records.truncate(count);
-        let mut answers = records.clone();
-        if is_stable {
-            records::shuffle(&mut answers, random);
-        }
+        let answers = records::draw(if is_stable { &records[..count] } else { records }, count, random);
         for record in answers {
             let name = self.packet.questions[0].qname.clone();
             self.packet.answers.push(ResourceRecord::new(
@@ -336,11 +340,12 @@ impl<'a> Response<'a> {
                 record.data(&zone.domain),
             ));
         }
-        match total {
+        let outcome = match total {
             0 => Outcome::Empty,
             _ if count < total => Outcome::Truncated,
             _ => Outcome::Answered,
-        }
+        };
+        (outcome, count)
     }
 
     /// Adds all addresses of an SRV target to the additional section, or returns `false`.

@@ -20,8 +20,8 @@ fn ask(
         query.extend([&[0, 0, 41][..], &size.to_be_bytes(), &[0; 6]].concat());
     }
     let find = |labels: &[String]| match labels[0].as_str() {
-        "orders" => Lookup::Found(instances.iter().cloned().map(Into::into).collect()),
-        "alias" => Lookup::Found(["db.test", "alias.nacos"].map(|host| weighted(host, 1.0).into()).into()),
+        "orders" => Lookup::found(instances.iter().cloned().map(Into::into).collect()),
+        "alias" => Lookup::found(["db.test", "alias.nacos"].map(|host| weighted(host, 1.0).into()).into()),
         "late" => Lookup::NotKnown,
         _ => Lookup::Missing,
     };

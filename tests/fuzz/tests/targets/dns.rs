@@ -13,7 +13,7 @@ const QUERIES: [&[u8]; 2] = [
 
 fn respond(message: &[u8], instances: &[Listed]) -> Outcome {
     let find = |labels: &[String]| match labels {
-        [_] | [_, _] => Lookup::Found(instances.to_vec()),
+        [_] | [_, _] => Lookup::found(instances.to_vec()),
         _ => Lookup::Missing,
     };
     let sources = Sources { find: &find, resolve: &|_| None, random: &mut || 0.5 };
