@@ -54,8 +54,13 @@ fn is_console(head: &Parts) -> bool {
 /// Returns whether a large response should be compressed.
 /// Only the console's are, to save the node's CPU time.
 pub fn wants_gzip(head: &Parts) -> bool {
+    is_console(head) && accepts_gzip(head)
+}
+
+/// Returns whether the client accepts gzip without a reservation.
+pub fn accepts_gzip(head: &Parts) -> bool {
     let codings = header_text(&head.headers, ACCEPT_ENCODING).unwrap_or_default();
-    is_console(head) && codings.split(',').any(|coding| coding.trim() == "gzip")
+    codings.split(',').any(|coding| coding.trim() == "gzip")
 }
 
 /// Denies a request that would run anonymously although its page shows a user as signed in.

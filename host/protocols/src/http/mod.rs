@@ -29,7 +29,7 @@ mod typed_params;
 
 pub use auditor::{Auditor, Unchanged};
 pub use body_reader::BodyReader;
-pub use browser::{is_foreign, wants_gzip};
+pub use browser::{accepts_gzip, is_foreign, wants_gzip};
 pub use call::{HttpCall, HttpRequest, agent};
 pub(crate) use client_address::parse_address;
 pub use error::{ApiError, ErrorFormat};

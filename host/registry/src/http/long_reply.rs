@@ -19,12 +19,22 @@ pub(crate) async fn json(
     items: usize,
     value: impl Serialize + Send + 'static,
 ) -> HttpResult {
+    json_with(call, items, value, wants_gzip(call.head)).await
+}
+
+/// Like [`json`], but the caller decides whether a large response `is_compressed`.
+pub(crate) async fn json_with(
+    call: &Call<'_>,
+    items: usize,
+    value: impl Serialize + Send + 'static,
+    is_compressed: bool,
+) -> HttpResult {
     if items <= MAX_INLINE_ITEMS {
         return reply::json(&value);
     }
     let slot = call.app.lists.catalog().download_slot(&caller(call)).await;
     let slot = slot.map_err(|busy| ApiError::unavailable(&busy))?;
-    if wants_gzip(call.head) {
+    if is_compressed {
         return Ok(reply::json_gzipped(move || value, slot));
     }
     Ok(reply::json_streamed(move |writer| {

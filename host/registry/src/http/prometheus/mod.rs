@@ -16,6 +16,7 @@ use muster_core::ServiceKey;
 use muster_core::access::{Action, Principal};
 use muster_core::ids::split_grouped;
 use muster_protocols::async_handler;
+use muster_protocols::http::accepts_gzip;
 use percent_encoding::percent_decode_str;
 use targets::TargetGroups;
 
@@ -102,7 +103,7 @@ async fn discover(call: &Call<'_>) -> HttpResult {
               naming.restart-hold",
         ));
     }
-    long_reply::json(call, count, groups).await
+    long_reply::json_with(call, count, groups, accepts_gzip(call.head)).await
 }
 
 /// Returns whether the node has just started and knows no ephemeral service, not even a last-known one.
