@@ -4,7 +4,7 @@ use crate::{backtrace, project, sources};
 use muster_base::shell;
 use muster_command::Failure;
 use muster_core::plugin::PluginKind;
-use muster_rollout::plugins::{self, PluginComponent, SCRIPT_CHECK};
+use muster_rollout::plugins::{self, PluginComponent};
 use muster_settings::Settings;
 use muster_trust::Package;
 use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
@@ -23,9 +23,10 @@ pub(crate) async fn load_with_grants(
     settings: &Settings,
 ) -> Result<(PluginHost, PluginComponent, PluginInfo), Failure> {
     let mut component = find(plugin)?;
-    // The origin of a bundled plugin is its name. The interpreter takes seconds to compile.
-    let is_script = component.origin == Path::new(SCRIPT_CHECK);
-    let cache = if is_script { project::user_cache() } else { project::compile_cache_dir(&component.origin) };
+    // The origin of a bundled plugin is its name.
+    let is_bundled = component.origin == Path::new(&component.manifest.plugin.name);
+    let cache =
+        if is_bundled { project::user_cache() } else { project::compile_cache_dir(&component.origin) };
     let host = host_with(settings, cache)?;
     let mut info = load_one(&host, component.clone()).await?;
     if component.manifest.plugin.name.is_empty() {
