@@ -8,6 +8,7 @@
 mod macros;
 
 pub mod access;
+pub mod batch;
 pub mod codes;
 pub mod common;
 pub mod configs;
@@ -43,6 +44,7 @@ const FAMILIES: &[(&str, &[openapi::Describe])] = &[
     ("Member lookup", lookup::ROUTES),
     ("Namespaces", namespaces::ROUTES),
     ("Services", naming::ROUTES),
+    ("Services", batch::ROUTES),
     ("Cluster-wide views", views::ROUTES),
     ("Sites", sites::ROUTES),
     ("Sites", site_gaps::ROUTES),

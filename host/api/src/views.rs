@@ -36,9 +36,17 @@ types! {
         /// Only services whose name or group contains this, in any case, or the `ip:port`, service cluster
         /// or a metadata value of a listed or lost instance.
         pub search: Option<String>,
+        /// Only services whose name matches this pattern, in which `*` is a wildcard.
+        pub name: Option<String>,
+        /// Only services with a `destination`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub falling_back: bool,
         /// Add `checks`.
         #[serde(default, skip_serializing_if = "is_default")]
         pub checks: bool,
+        /// Leave `services` empty, for a caller that needs only `checks`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub omit_services: bool,
     }
 
     /// A check that is in effect in a service cluster.

@@ -38,6 +38,7 @@ pub(crate) async fn load_with_grants(
 }
 
 pub(crate) async fn load_one(host: &PluginHost, component: PluginComponent) -> Result<PluginInfo, Failure> {
+    let _progress = muster_command::Progress::start("Compiling the plugin");
     let loaded = plugins::load(host, vec![component.clone()]).await;
     let mut infos = loaded.map_err(|error| backtrace::failure(error, host, &component))?;
     infos.pop().ok_or_else(|| Failure::failed("no plugin was loaded"))

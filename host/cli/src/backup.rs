@@ -11,9 +11,6 @@ use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-/// Bytes between progress messages.
-const PROGRESS_INTERVAL_BYTES: u64 = 256 << 20;
-
 #[derive(Debug, clap::Args)]
 pub(super) struct BackupArgs {
     #[command(flatten)]
@@ -51,14 +48,10 @@ fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, 
     let unwritable = |error| Failure::failed(format!("cannot write: {error}"));
     let invalid = |error| Failure::failed(format!("the backup {error}"));
     let mut verifier = BackupVerifier::default();
-    let mut bytes = 0;
+    let progress = crate::Progress::counting("Backing up", "bytes", None);
     let mut on_chunk = |chunk: &[u8]| {
         out.write_all(chunk).map_err(unwritable)?;
-        let before = bytes / PROGRESS_INTERVAL_BYTES;
-        bytes += chunk.len() as u64;
-        if bytes / PROGRESS_INTERVAL_BYTES > before {
-            eprint_line(&format!("{} MiB …", bytes >> 20));
-        }
+        progress.advance(chunk.len());
         verifier.feed(chunk).map_err(invalid)
     };
     runtime()?.block_on(server.download(&GetBackup {}, &mut on_chunk))?;

@@ -80,6 +80,7 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
 
 /// Validates the plugins, then the named checks, filters and member lookup if the plugins and secrets loaded.
 async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, findings: &mut Findings) {
+    let _progress = crate::Progress::start("Checking the plugins");
     // Compile without a cache: this command must not write to the node's.
     let options = PluginHostOptions { cache_dir: None, ..plugins::host_options(settings) };
     let Some(host) = findings.record(PluginHost::new(options)) else { return };

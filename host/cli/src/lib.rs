@@ -33,8 +33,8 @@ mod systemd;
 use clap::{Parser, Subcommand};
 use invocation::command;
 use muster_command::{
-    Failure, arguments, columns, eprint_line, escaped, exit, identity, local_node, node_api, node_error,
-    output, print_line, runtime, signals, warn,
+    Failure, Progress, arguments, columns, eprint_line, escaped, exit, identity, local_node, node_api,
+    node_error, output, print_line, runtime, signals, warn,
 };
 use muster_import::migration;
 use rustix::fs::Mode;
@@ -158,8 +158,8 @@ enum Command {
     },
     /// Make services, checks and persistent instances match a file
     ///
-    /// Validates the file and its checks, then makes the changes one by one and stops at the first that
-    /// fails. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
+    /// Validates the file and its checks, then makes the changes, and starts no more once one has
+    /// failed. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
     /// --prune; services and bindings are never deleted.
     /// It probes with new checks for a few seconds, and warns if a healthy instance would fail.
     Apply(naming::apply::ApplyArgs),
@@ -350,7 +350,8 @@ mod tests {
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build embed wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind undo label unlabel rebuild recover encrypt set-health wait retire \
-            proposal/approve proposal/reject proposal/revert migration/switch migration/overwrite migration/end";
+            proposal/approve proposal/reject proposal/revert migration/switch migration/overwrite migration/end \
+            site/evacuate";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

@@ -2,7 +2,7 @@
 
 use super::backup::{describe_backup, describe_keys};
 use super::raft::{DataDirArgs, lock_failure};
-use super::{Failure, eprint_line, exit, print_line, warn};
+use super::{Failure, exit, print_line, warn};
 use muster_access::key_backup;
 use muster_base::secret::Secret;
 use muster_base::shell;
@@ -20,8 +20,6 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Rows between progress messages.
-const PROGRESS_INTERVAL_ROWS: u64 = 100_000;
 const MAX_NAMED_INSTANCES: usize = 20;
 const READ_BUFFER_BYTES: usize = 1 << 20;
 /// Marker file that exists while a restore is in progress.
@@ -58,12 +56,13 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let mut progress = RestoreProgress {
         arguments: restore,
         plugins: PluginRestore::new(&data_dir),
-        reported_intervals: 0,
+        rows: Some(crate::Progress::counting("Restoring", "rows", None)),
         secrets,
         key_file: None,
     };
     let restored =
         offline::restore(&mut BackupReader::new(input), &data_dir.join(DATA_FILE), node, &mut progress);
+    progress.rows = None;
     let restored = restored.map_err(|error| {
         // Report the original error. The next attempt removes any leftovers.
         let _ = target.clear();
@@ -162,7 +161,8 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgres
 struct RestoreProgress<'a> {
     arguments: &'a RestoreArgs,
     plugins: PluginRestore,
-    reported_intervals: u64,
+    /// Set until the restore has ended.
+    rows: Option<crate::Progress>,
     /// Set if logins are kept.
     secrets: Option<Vec<Secret>>,
     key_file: Option<FileChunk>,
@@ -214,9 +214,8 @@ impl RestoreObserver for RestoreProgress<'_> {
     }
 
     fn rows(&mut self, count: u64) {
-        if count / PROGRESS_INTERVAL_ROWS > self.reported_intervals {
-            self.reported_intervals = count / PROGRESS_INTERVAL_ROWS;
-            eprint_line(&format!("{count} rows …"));
+        if let Some(rows) = &self.rows {
+            rows.set(count);
         }
     }
 

@@ -55,7 +55,7 @@ impl ServiceArgs {
 
     fn client_in(&self, namespace_id: &str) -> ServiceClient<'_> {
         let (group, name) = self.name.split_once("@@").unwrap_or((self.scope.group(), &self.name));
-        ServiceClient { server: &self.scope.server, key: ServiceKey::new(namespace_id, group, name) }
+        ServiceClient::new(&self.scope.server, ServiceKey::new(namespace_id, group, name))
     }
 }
 

@@ -11,10 +11,12 @@ pub mod namespaces;
 pub mod node_api;
 pub mod node_error;
 pub mod output;
+mod progress;
 pub mod service_client;
 pub mod signals;
 
 pub use failure::Failure;
+pub use progress::Progress;
 
 use muster_base::escape;
 use serde_json::Value;
@@ -40,12 +42,12 @@ pub mod exit {
 /// (`muster … | head`), are ignored.
 pub fn print_line(text: &str) {
     use std::io::Write;
-    let _ = writeln!(std::io::stdout(), "{}", escape::lines(text));
+    let _ = progress::suspend(|| writeln!(std::io::stdout(), "{}", escape::lines(text)));
 }
 
 pub fn eprint_line(text: &str) {
     use std::io::Write;
-    let _ = writeln!(std::io::stderr(), "{}", escape::lines(text));
+    let _ = progress::suspend(|| writeln!(std::io::stderr(), "{}", escape::lines(text)));
 }
 
 /// Reports on standard error something that the user should know, although the command goes on.

@@ -44,7 +44,10 @@ pub enum NodeError {
          {release}, or upgrade the node; see \"Upgrades\" in the manual"
     )]
     TooOld { release: String },
-    /// The key file cannot be read.
+    /// The failure of a whole batch.
+    #[error(transparent)]
+    Shared(std::sync::Arc<Self>),
+    /// The key file cannot be read, or the request was not sent.
     #[error("{0}")]
     Local(String),
 }
@@ -54,6 +57,7 @@ impl NodeError {
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(self, Self::Transport(error) if error.is_sent())
             || matches!(self, Self::Json(_))
+            || matches!(self, Self::Shared(error) if error.is_outcome_unknown())
             || matches!(
                 self,
                 Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }
@@ -65,6 +69,7 @@ impl NodeError {
     pub fn is_unanswered(&self) -> bool {
         match self {
             Self::Transport(_) => true,
+            Self::Shared(error) => error.is_unanswered(),
             Self::Rejected { status, .. } => matches!(
                 *status,
                 StatusCode::TOO_MANY_REQUESTS

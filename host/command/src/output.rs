@@ -109,9 +109,9 @@ pub(crate) fn announce_server(url: &Uri) {
 
 /// Writes `text` byte for byte to a file or pipe, and with control characters escaped to a terminal.
 pub fn print_raw(text: &str) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
+    let mut out = io::stdout();
     let text = if out.is_terminal() { muster_base::escape::lines(text) } else { text.into() };
-    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    let written = crate::progress::suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush()));
     written.map_err(|error| Failure::Failed(format!("cannot write: {error}")))
 }
 

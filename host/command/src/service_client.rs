@@ -125,9 +125,21 @@ pub fn lacks_own_check(state: &ServiceContents, cluster: &str) -> bool {
 pub struct ServiceClient<'a> {
     pub server: &'a NodeClient,
     pub key: ServiceKey,
+    /// If set, a state need not have the instances at other addresses.
+    address: Option<String>,
 }
 
-impl ServiceClient<'_> {
+impl<'a> ServiceClient<'a> {
+    pub const fn new(server: &'a NodeClient, key: ServiceKey) -> Self {
+        Self { server, key, address: None }
+    }
+
+    /// Returns a client that asks only for the instances at `address`.
+    #[must_use]
+    pub fn only_at(self, address: String) -> Self {
+        Self { address: Some(address), ..self }
+    }
+
     /// Returns the name, with its group and namespace unless they are the defaults.
     pub fn label(&self) -> String {
         let name = self.key.name();
@@ -237,7 +249,11 @@ impl ServiceClient<'_> {
     }
 
     async fn fetch(&self, options: GetServiceState) -> Result<Option<ServiceContents>, RequestFailure> {
-        Ok(self.server.call(&GetServiceState { service: self.service(), ..options }).await?.data)
+        Ok(self
+            .server
+            .call(&GetServiceState { service: self.service(), address: self.address.clone(), ..options })
+            .await?
+            .data)
     }
 
     /// Returns this node's view of the service, or `None` if it does not exist.

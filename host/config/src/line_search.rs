@@ -1,4 +1,4 @@
-//! Searches contents for a text, and returns the line that has it.
+//! Searches contents for a text, and returns the lines that have it.
 
 use crate::error::ReadError;
 use crate::read::SEARCH_BATCH_SIZE;
@@ -9,6 +9,7 @@ use muster_core::persist::{Row, RowKey};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Characters of a long line that are kept before the match.
 const CHARS_BEFORE: usize = 40;
@@ -16,6 +17,9 @@ const CHARS_BEFORE: usize = 40;
 const MAX_EXCERPT_CHARS: usize = 160;
 /// Maximum number of keys of a path that are looked for before a content is parsed.
 const MAX_PROBED_KEYS: usize = 8;
+
+/// What a line or a configuration adds to a response besides its text.
+const BYTES_PER_ITEM: usize = 64;
 
 /// Finds `term`, which is in lower case, ignoring case: as text, or else as a key path.
 fn find_line(content: &str, term: &str) -> Option<ConfigLineMatch> {
@@ -44,13 +48,51 @@ impl ConfigService {
         term: &str,
         max: usize,
     ) -> Result<BTreeMap<usize, ConfigLineMatch>, ReadError> {
-        let lines = Arc::new(Mutex::new(Vec::new()));
         let term = term.to_owned();
-        let collected = Arc::clone(&lines);
+        let found =
+            self.scan(configs, move |content| find_line(content, &term), |count| count >= max).await?;
+        Ok(found.into_iter().take(max).collect())
+    }
+
+    /// Returns all lines that contain `text`, by position in `configs`, or `None` if they exceed `max_bytes`.
+    /// Skips secrets.
+    pub(crate) async fn find_all_lines(
+        &self,
+        configs: &[(ConfigKey, Arc<Config>)],
+        text: String,
+        max_bytes: usize,
+    ) -> Result<Option<Vec<(usize, Vec<ConfigLineMatch>)>>, ReadError> {
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&bytes);
+        let find = move |content: &str| {
+            let fits = |size: usize| counted.fetch_add(BYTES_PER_ITEM + size, Ordering::Relaxed) <= max_bytes;
+            // One search of the whole is much faster than one for each line.
+            let lines = (content.contains(&text) && fits(0)).then(|| content.lines().zip(1..))?;
+            let lines =
+                lines.filter(|(line, _)| line.contains(&text)).take_while(|(line, _)| fits(line.len()));
+            let lines: Vec<_> =
+                lines.map(|(text, line)| ConfigLineMatch { line, text: text.to_owned() }).collect();
+            (!lines.is_empty()).then_some(lines)
+        };
+        let is_too_large = || bytes.load(Ordering::Relaxed) > max_bytes;
+        let found = self.scan(configs, find, |_| is_too_large()).await?;
+        Ok((!is_too_large()).then_some(found))
+    }
+
+    /// Returns what `find` finds in the contents, by position in `configs`. It stops soon after the number of
+    /// results `is_enough`.
+    async fn scan<T: Send + 'static>(
+        &self,
+        configs: &[(ConfigKey, Arc<Config>)],
+        find: impl Fn(&str) -> Option<T> + Send + Sync + 'static,
+        is_enough: impl Fn(usize) -> bool,
+    ) -> Result<Vec<(usize, T)>, ReadError> {
+        let results = Arc::new(Mutex::new(Vec::new()));
+        let collected = Arc::clone(&results);
         let is_match = Arc::new(move |row: &Row| {
             let Row::Text(content) = row else { return false };
-            let Some(line) = find_line(content, &term) else { return false };
-            collected.lock().push(line);
+            let Some(result) = find(content) else { return false };
+            collected.lock().push(result);
             true
         });
         let mut positions = Vec::new();
@@ -60,12 +102,12 @@ impl ConfigService {
             let keys = batch.iter().map(|(_, (key, _))| RowKey::ConfigContent(key.clone(), String::new()));
             let found = self.store.positions(keys.collect(), is_match.clone()).await?;
             positions.extend(found.into_iter().map(|at| batch[at].0));
-            if positions.len() >= max {
+            if is_enough(positions.len()) {
                 break;
             }
         }
-        let lines = std::mem::take(&mut *lines.lock());
-        Ok(positions.into_iter().zip(lines).take(max).collect())
+        let results = std::mem::take(&mut *results.lock());
+        Ok(positions.into_iter().zip(results).collect())
     }
 }
 

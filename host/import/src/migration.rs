@@ -318,7 +318,7 @@ async fn warn_if_persistent(server: &NodeClient, service: &ServiceKey, address: 
     let namespace_id = Some(service.namespace().to_owned());
     let request = GetLinkState { namespace_id, group_name: None, service_name: None, address: None };
     let is_linked = server.call(&request).await?.data.copying.is_some();
-    let client = ServiceClient { server, key: service.clone() };
+    let client = ServiceClient::new(server, service.clone());
     if is_linked && client.state().await?.is_some_and(|state| !state.ephemeral) {
         warn(format!(
             "{address} in {} is persistent, so the link does not copy this change. If Nacos lists the \

@@ -72,7 +72,7 @@ pub(super) fn label(service: &ServiceName, (kind, name): &PartId) -> Label {
 }
 
 pub(super) fn client<'a>(server: &'a NodeClient, service: &ServiceName) -> ServiceClient<'a> {
-    ServiceClient { server, key: ServiceKey::new(&service.namespace, &service.group, &service.name) }
+    ServiceClient::new(server, ServiceKey::new(&service.namespace, &service.group, &service.name))
 }
 
 /// Removes the keys that Muster's checks publish.

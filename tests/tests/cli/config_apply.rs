@@ -329,7 +329,7 @@ fn files_are_checked_against_the_schemas_beside_them_also_with_a_read_only_key()
     checkout.write("G/large", "x".repeat(2 << 20));
     checkout.write("SCHEMAS/a.yaml.json", schema(500));
     apply(&admin, &["--propose", "all"], 1, "at most 256 edits and 2 MiB");
-    assert!(apply(&admin, &[], 0, "3 changes made").contains("one by one"));
+    assert!(apply(&admin, &[], 0, "3 changes made").contains("in several parts"));
 }
 
 #[test]

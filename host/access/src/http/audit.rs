@@ -3,6 +3,7 @@
 use super::Call;
 use crate::audit_object;
 use muster_api::access::{self as api, AUDIT_KINDS, AuditChange, AuditField, ListAuditEntries};
+use muster_core::access::is_actor;
 use muster_core::audit::{AuditEntry, AuditLogKind, FieldChange, ResourceChange};
 use muster_protocols::http::ApiError;
 
@@ -13,6 +14,10 @@ fn matches(filter: &ListAuditEntries, entry: &AuditEntry) -> bool {
     filter.since.is_none_or(|since| entry.at.0 >= since)
         && filter.until.is_none_or(|until| entry.at.0 < until)
         && filter.user.as_deref().is_none_or(|user| entry.actor.name.as_deref() == Some(user))
+        && filter
+            .actor
+            .as_deref()
+            .is_none_or(|name| entry.actor.name.as_deref().is_some_and(|by| is_actor(by, name)))
         && if entry.changes.is_empty() {
             matches_object(filter, "", &entry.note)
         } else {

@@ -30,6 +30,8 @@ types! {
         /// Exclusive.
         pub until: Option<u64>,
         pub user: Option<String>,
+        /// Like `user`, but also finds the account of a provider by the name of its person.
+        pub actor: Option<String>,
         /// Kinds of objects, separated by commas.
         pub kind: Option<String>,
         pub namespace_id: Option<String>,

@@ -1,7 +1,7 @@
 //! Searches in all namespaces, and comparisons of two.
 
 use super::ConfigTypeName;
-use crate::common::is_default;
+use crate::common::{Verbatim, is_default};
 
 types! {
     /// Selects configurations. All criteria must match.
@@ -73,7 +73,34 @@ types! {
         pub line: Option<ConfigLineMatch>,
     }
 
-    /// The first line of a content that has the text.
+    /// Find the lines that contain a text, in the configurations of a namespace.
+    ///
+    /// Secrets and beta versions are not searched. A result above 32 MiB is refused.
+    pub struct FindConfigLines {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        /// A pattern with `*`. Default: all.
+        pub group_name: Option<String>,
+        /// A pattern with `*`. Default: all.
+        pub data_id: Option<String>,
+        /// Only this application.
+        pub app_name: Option<String>,
+        /// Only those with one of these tags, separated by commas.
+        pub config_tags: Option<String>,
+        /// Only this format.
+        #[serde(rename = "type")]
+        pub kind: Option<ConfigTypeName>,
+        /// Compared exactly, in its case.
+        pub text: Verbatim,
+    }
+
+    pub struct ConfigLines {
+        pub group_name: String,
+        pub data_id: String,
+        pub lines: Vec<ConfigLineMatch>,
+    }
+
+    /// A line of a content that has the text.
     pub struct ConfigLineMatch {
         /// Starts at 1.
         pub line: usize,

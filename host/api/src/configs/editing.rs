@@ -4,6 +4,9 @@ use super::{ConfigApproval, ConfigRelease, ConfigTypeName};
 use crate::common::{ConfigParams, Verbatim};
 use std::borrow::Cow;
 
+/// Maximum number of configurations in [`CheckStoredConfigs`].
+pub const MAX_STORED_CHECKS: usize = 500;
+
 types! {
     /// Get all versions of a configuration, and the content of one.
     ///
@@ -18,6 +21,7 @@ types! {
         pub consistency: Option<String>,
     }
 
+    #[derive(Default)]
     pub struct ConfigState<'a> {
         pub id: Option<String>,
         pub versions: Vec<ConfigVersion>,
@@ -70,6 +74,31 @@ types! {
         pub content: Verbatim,
         #[serde(rename = "type")]
         pub kind: Option<ConfigTypeName>,
+    }
+
+    /// Check the stored contents of configurations, as for a publish.
+    ///
+    /// The results are in the order of the request. The node may stop early, after at least one: ask again
+    /// for the rest.
+    #[serde(deny_unknown_fields)]
+    pub struct CheckStoredConfigs {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        /// At most 500.
+        pub configs: Vec<ConfigName>,
+    }
+
+    #[serde(deny_unknown_fields)]
+    pub struct ConfigName {
+        pub group_name: String,
+        pub data_id: String,
+    }
+
+    pub struct StoredConfigCheck {
+        /// Whether there is a version for all clients.
+        pub exists: bool,
+        /// `null` also if the publisher has encrypted the content.
+        pub check: Option<ConfigCheck>,
     }
 
     pub struct ConfigCheck {

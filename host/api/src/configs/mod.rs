@@ -45,6 +45,9 @@ routes! {
     FindConfigs: Get "/v3/admin/muster/configs", Read Configs => ConfigCatalog;
     ListDeletedConfigs: Get "/v3/admin/muster/configs/deleted", Read Configs => DeletedConfigs;
     CompareConfigs: Get "/v3/admin/muster/configs/compare", Read Configs => Vec<ComparedConfig>;
+    FindConfigLines: Get "/v3/admin/muster/configs/lines", Read Configs => Vec<ConfigLines>;
+    CheckStoredConfigs: Post "/v3/admin/muster/configs/check",
+        Read Configs => Vec<StoredConfigCheck>, input = Input::Json;
     GetConfigState: Get "/v3/admin/muster/config", Read Configs => ConfigState<'static>;
     WriteConfig: Post "/v3/admin/muster/config", Write Configs => bool;
     RemoveConfig: Delete "/v3/admin/muster/config", Write Configs => bool;

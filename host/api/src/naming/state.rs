@@ -27,6 +27,8 @@ types! {
         pub concerns: bool,
         /// `strong` includes every acknowledged write, and needs a quorum. Default: `local`.
         pub consistency: Option<ReadConsistency>,
+        /// Return only the instances at this `host:port`, with an IPv6 address in brackets.
+        pub address: Option<String>,
     }
 
     // `I` lets the node encode the instances one at a time.

@@ -54,6 +54,7 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
     let events = check.events.as_deref().map_or_else(|| Ok(events::one_of_each_kind()), events::read)?;
     let traces = simulated::read_traces(&check.trace, Path::new(&check.plugin))?;
     let (name, report) = runtime()?.block_on(async {
+        let _progress = muster_command::Progress::start("Checking the plugin");
         let mut report = ConformanceReport::default();
         let rule = "is a component of a supported version, imports only what its manifest grants, and \
                     describes itself";

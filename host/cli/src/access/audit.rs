@@ -4,7 +4,7 @@ use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
 use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::access::{AuditEntry, ListAuditEntries, ListLogins};
-use muster_core::access::{KnownLogin, Provider, logins_of};
+use muster_core::access::is_actor;
 use serde_json::Value;
 
 /// Number of entries per request.
@@ -32,10 +32,9 @@ pub(crate) struct AuditArgs {
 
 impl AuditArgs {
     fn matches(&self, accounts: &[String], entry: &AuditEntry, json: &Value) -> bool {
-        let is_actor = |name: &str| {
-            entry.by.as_ref().is_some_and(|by| by == name || accounts.contains(by) || is_person(by, name))
-        };
-        self.by.as_deref().is_none_or(is_actor)
+        let has_actor =
+            |name: &str| entry.by.as_ref().is_some_and(|by| is_actor(by, name) || accounts.contains(by));
+        self.by.as_deref().is_none_or(has_actor)
             && self.about.as_deref().is_none_or(|text| json.to_string().contains(text))
     }
 
@@ -47,17 +46,14 @@ impl AuditArgs {
     }
 }
 
-/// Returns whether `name` finds the `account` of a provider, whose logins may have expired long ago.
-fn is_person(account: &str, name: &str) -> bool {
-    let login = KnownLogin { account: account.into(), id: account.into(), ..KnownLogin::default() };
-    Provider::of_account(account).is_some() && !logins_of(&[login], name).is_empty()
-}
-
 pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         let of = audit.health.then(|| "health".into());
         let mut request = ListAuditEntries { of, size: Some(PAGE_SIZE), ..ListAuditEntries::default() };
         let accounts = audit.accounts().await;
+        // The node cannot find a person by a name that only their login has.
+        request.actor =
+            audit.by.clone().filter(|name| accounts.iter().all(|account| is_actor(account, name)));
         let mut found = Vec::new();
         while found.len() <= audit.last {
             let page = audit.server.call(&request).await?;
@@ -123,12 +119,6 @@ fn format_field(name: &str, text: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn a_person_is_found_without_provider_or_domain() {
-        assert!(is_person("ldap:dana", "Dana") && is_person("oidc:dana@a.example", "ldap:dana"));
-        assert!(!is_person("oidc:dana@a.example", "dana@b.example") && !is_person("key:dana", "dana"));
-    }
 
     #[test]
     fn entry_shows_actor_and_changes() {

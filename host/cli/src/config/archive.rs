@@ -67,7 +67,12 @@ pub(super) async fn export(
     let failed = |error| Failure::file("write", &file)(error);
     let mut output =
         super::follow_links(&file).and_then(|target| AtomicFile::create(&target, PRIVATE)).map_err(failed)?;
-    scope.server.download(&request, &mut |chunk| output.write_all(chunk).map_err(failed)).await?;
+    let progress = crate::Progress::counting("Exporting", "bytes", None);
+    let mut on_chunk = |chunk: &[u8]| {
+        progress.advance(chunk.len());
+        output.write_all(chunk).map_err(failed)
+    };
+    scope.server.download(&request, &mut on_chunk).await?;
     let count = archive::count(BufReader::new(output.as_file())).map_err(|error| {
         Failure::failed(format!("the archive is truncated ({error}): see the node's log"))
     })?;
@@ -121,6 +126,7 @@ pub(super) async fn import(
         create_namespace,
         propose,
     };
+    let _progress = crate::Progress::start("Importing");
     let report = upload(&scope.server, &request, &archive).await;
     print_report(
         &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,

@@ -2,10 +2,11 @@
 
 use super::{ScopeArgs, list, read_text};
 use crate::output::{OutputArgs, count};
-use crate::{Failure, exit, print_line};
+use crate::{Failure, Progress, exit, print_line};
 use muster_api::common::{ConfigParams, Verbatim};
 use muster_api::configs::{
-    CheckConfig, ConfigCheck, ConfigFinding, FindingSeverity, GetConfig, RefusalCause, SkipReason,
+    CheckConfig, CheckStoredConfigs, ConfigCheck, ConfigFinding, ConfigName, FindingSeverity,
+    MAX_STORED_CHECKS, RefusalCause, SkipReason, StoredConfigCheck,
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -31,66 +32,45 @@ pub(crate) struct ConfigCheckArgs {
 pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
     let ConfigCheckArgs { scope, name, file, output, .. } = &args;
     let names = match name {
-        Some(name) => {
-            vec![(scope.group().to_owned(), name.clone())]
-        }
+        Some(name) => vec![ConfigName { group_name: scope.group().to_owned(), data_id: name.clone() }],
         None => {
             let items = list::find_configs(scope, "*", None, &Default::default()).await?.data.into_iter();
-            items.map(|item| (item.group_name.into(), item.data_id.into())).collect()
+            items
+                .map(|item| ConfigName { group_name: item.group_name.into(), data_id: item.data_id.into() })
+                .collect()
         }
+    };
+    let checked = match (file, &names[..]) {
+        (Some(file), [name]) => vec![check_file(scope, name, file).await?],
+        _ => check_stored(scope, &names).await?,
     };
     let mut results = Vec::new();
     let mut lines = Vec::new();
     let mut failed = 0;
     let mut validated = 0;
     let mut approval = String::new();
-    for (group_name, data_id) in names {
+    for (ConfigName { group_name, data_id }, StoredConfigCheck { exists, check }) in names.iter().zip(checked)
+    {
         let label = format!("{group_name}/{data_id}");
-        let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
-        let mut result = json!({"group": config.group_name, "name": config.data_id, "check": null});
-        let content = match file {
-            Some(file) => Some((read_text(Some(file))?, None)),
-            None => {
-                let request = GetConfig { config: config.clone(), consistency: None };
-                let Some(stored) = scope.server.find(&request).await?.map(|found| found.data) else {
-                    if args.all {
-                        continue;
-                    }
-                    return Err(Failure::failed(format!("there is no configuration {label}; pass --file")));
-                };
-                stored
-                    .encrypted_data_key
-                    .is_empty()
-                    .then(|| (stored.content.into_owned(), Some(stored.basic.kind)))
+        match &check {
+            Some(check) => {
+                failed += usize::from(has_error(check, file.is_none()));
+                validated += 1;
+                lines.extend(describe(&label, check, args.all));
             }
-        };
-        if let Some((content, kind)) = content {
-            let checked = scope
-                .server
-                .send(&CheckConfig { config, content: Verbatim(content), kind }, |request| {
-                    request.read_only()
-                })
-                .await?;
-            failed += usize::from(has_error(&checked.data, file.is_none()));
-            validated += 1;
-            lines.extend(describe(&label, &checked.data, args.all));
-            if file.is_some() {
-                if let Some((RefusalCause::Other, reason)) = checked.data.refused() {
-                    lines.push(format!("{label}: error: {reason}"));
-                }
-                approval.extend(
-                    checked
-                        .data
-                        .approvers
-                        .iter()
-                        .map(|role| format!(" It needs approval by the role {role}: pass --propose.")),
-                );
-            }
-            result["check"] = checked.json;
-        } else {
-            lines.push(format!("{label}: not checked: the content is encrypted"));
+            None if exists => lines.push(format!("{label}: not checked: the content is encrypted")),
+            None if args.all => continue,
+            None => return Err(Failure::failed(format!("there is no configuration {label}; pass --file"))),
         }
-        results.push(result);
+        if let Some(check) = check.as_ref().filter(|_| file.is_some()) {
+            if let Some((RefusalCause::Other, reason)) = check.refused() {
+                lines.push(format!("{label}: error: {reason}"));
+            }
+            let roles = check.approvers.iter();
+            approval
+                .extend(roles.map(|role| format!(" It needs approval by the role {role}: pass --propose.")));
+        }
+        results.push(json!({"group": group_name, "name": data_id, "check": check}));
     }
     if !output.print(&Value::Array(results))? {
         lines.iter().for_each(|line| print_line(line));
@@ -100,6 +80,35 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
         ));
     }
     Ok(if failed == 0 { exit::OK } else { exit::FAILED })
+}
+
+async fn check_file(
+    scope: &ScopeArgs,
+    name: &ConfigName,
+    file: &PathBuf,
+) -> Result<StoredConfigCheck, Failure> {
+    let ConfigName { group_name, data_id } = name.clone();
+    let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
+    let request = CheckConfig { config, content: Verbatim(read_text(Some(file))?), kind: None };
+    let check = scope.server.send(&request, |request| request.read_only()).await?.data;
+    Ok(StoredConfigCheck { exists: true, check: Some(check) })
+}
+
+/// Has the node check the contents that it has. Returns a result for each name.
+async fn check_stored(scope: &ScopeArgs, names: &[ConfigName]) -> Result<Vec<StoredConfigCheck>, Failure> {
+    let progress = Progress::counting("Checking", "configurations", Some(names.len()));
+    let mut results = Vec::new();
+    while results.len() < names.len() {
+        let configs = names[results.len()..].iter().take(MAX_STORED_CHECKS).cloned().collect();
+        let request = CheckStoredConfigs { namespace_id: Some(scope.namespace.clone()), configs };
+        let checked = scope.server.send(&request, |request| request.read_only()).await?.data;
+        if checked.is_empty() {
+            return Err(Failure::failed("the node has returned no result; it may run another release"));
+        }
+        progress.advance(checked.len());
+        results.extend(checked);
+    }
+    Ok(results)
 }
 
 /// Returns whether the content has an error, or could not be validated for lack of a permission.

@@ -89,6 +89,7 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
     let mut total = 0;
     let mut plain = 0;
     let mut records = 0;
+    let encrypting = crate::Progress::counting("Encrypting", "contents", None);
     let EncryptionProgress { key, remaining, failures, .. } = loop {
         let progress = match server.call(&EncryptConfigs {}).await {
             Ok(progress) => progress.data,
@@ -106,8 +107,9 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
         if progress.remaining == 0 || progress.encrypted + progress.records == 0 {
             break progress;
         }
-        eprint_line(&format!("{} encrypted, {} left …", total + records, progress.remaining));
+        encrypting.set(total + records);
     };
+    drop(encrypting);
     print_line(&format!("Encrypted {} with the key {}.", count(total, "version"), escape::line(&key)));
     if records > 0 {
         print_line(&format!("Records rewritten in the history, the proposals and the audit log: {records}."));

@@ -5,11 +5,11 @@ use crate::node_api::{NodeClient, Received};
 use crate::output::{OutputArgs, date};
 use crate::{Failure, print_line, warn};
 use muster_api::Route;
-use muster_api::common::{ConfigParams, Page};
+use muster_api::common::{Page, Verbatim};
 use muster_api::configs::{
-    ConfigBasicInfo, ConfigFilterParams, ConfigPublishType, ConfigRecord, ConfigRecordOperation,
-    ConfigSearchMode, ConfigSummary, ConfigTypeName, FindConfigs, GetConfig, ListConfigRecords, ListConfigs,
-    ListDeletedConfigs,
+    ConfigBasicInfo, ConfigFilterParams, ConfigLines, ConfigPublishType, ConfigRecord, ConfigRecordOperation,
+    ConfigSearchMode, ConfigSummary, ConfigTypeName, FindConfigLines, FindConfigs, ListConfigRecords,
+    ListConfigs, ListDeletedConfigs,
 };
 use muster_core::config::{WildcardPattern, canonical_namespace};
 use serde_json::{Value, json};
@@ -128,10 +128,19 @@ pub(super) async fn run(arguments: ListArgs) -> Result<(), Failure> {
     if deleted {
         return list_deleted(&scope, &pattern, labels, output).await;
     }
-    let items = find_configs(&scope, &pattern, containing.as_deref(), &labels).await?;
-    if let Some(needle) = containing.filter(|_| lines) {
-        return print_lines(&scope, items.data, &needle, output).await;
+    if let Some(text) = containing.clone().filter(|_| lines) {
+        let request = FindConfigLines {
+            namespace_id: Some(scope.namespace.clone()),
+            group_name: scope.group.clone(),
+            data_id: Some(pattern),
+            app_name: labels.app,
+            config_tags: labels.tag,
+            kind: labels.kind,
+            text: Verbatim(text),
+        };
+        return print_lines(&scope.server.call(&request).await?.data, output);
     }
+    let items = find_configs(&scope, &pattern, containing.as_deref(), &labels).await?;
     let to_row = |item: ConfigBasicInfo<'_>| {
         vec![
             item.group_name.into(),
@@ -183,41 +192,20 @@ pub(super) async fn current_configs(scope: &ScopeArgs) -> Result<Vec<ConfigBasic
     Ok(fetch_all(&scope.server, request).await?.data)
 }
 
-#[derive(serde::Serialize)]
-struct MatchingLine {
-    group: String,
-    name: String,
-    line: usize,
-    text: String,
-}
-
 /// Prints matching lines in the format of `grep -n`.
-async fn print_lines(
-    scope: &ScopeArgs,
-    items: Vec<ConfigBasicInfo<'static>>,
-    needle: &str,
-    output: OutputArgs,
-) -> Result<(), Failure> {
-    let mut lines = Vec::new();
-    for item in items {
-        let config = ConfigParams {
-            namespace_id: Some(scope.namespace.clone()),
-            group_name: item.group_name.to_string(),
-            data_id: item.data_id.to_string(),
-        };
-        let content = scope.server.call(&GetConfig { config, consistency: None }).await?.data.content;
-        let matching = content.lines().zip(1..).filter(|(text, _)| text.contains(needle));
-        lines.extend(matching.map(|(text, line)| MatchingLine {
-            group: item.group_name.to_string(),
-            name: item.data_id.to_string(),
-            line,
-            text: text.to_owned(),
-        }));
+fn print_lines(found: &[ConfigLines], output: OutputArgs) -> Result<(), Failure> {
+    let lines = found.iter().flat_map(|config| {
+        config.lines.iter().map(|found| (&config.group_name, &config.data_id, found.line, &found.text))
+    });
+    if !output.is_table() {
+        let to_json =
+            |(group, name, line, text)| json!({"group": group, "name": name, "line": line, "text": text});
+        return output.print(&lines.map(to_json).collect()).map(drop);
     }
-    if !output.print(&json!(lines))? {
-        for MatchingLine { group, name, line, text } in &lines {
-            print_line(&format!("{group}/{name}:{line}:{text}"));
-        }
+    let lines: Vec<_> =
+        lines.map(|(group, name, line, text)| format!("{group}/{name}:{line}:{text}")).collect();
+    if !lines.is_empty() {
+        print_line(&lines.join("\n"));
     }
     Ok(())
 }

@@ -205,7 +205,9 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         time_limit_millis: None,
         planned: PlannedChecks::default(),
     };
+    let progress = crate::Progress::start("Probing the instances, for at most 20 s");
     let comparison = binding.server.call_plugin(&request, &request.check.health_checker.kind).await?.data;
+    drop(progress);
     if output.is_table() {
         comparison::print(&comparison);
     }

@@ -81,7 +81,12 @@ async fn service_checks(
 ) -> Result<Vec<ServiceCheck>, Failure> {
     let scope = BindingScope::of_namespace(namespace.as_deref().unwrap_or(ANY)).clusters();
     let namespace_id = namespace.filter(|id| !id.contains('*'));
-    let request = ListServiceSummaries { namespace_id, checks: true, ..ListServiceSummaries::default() };
+    let request = ListServiceSummaries {
+        namespace_id,
+        checks: true,
+        omit_services: true,
+        ..ListServiceSummaries::default()
+    };
     let mut checks = server.call(&request).await?.data.checks.unwrap_or_default();
     checks.retain(|one| scope.covers_service(&one.service.0));
     Ok(checks)

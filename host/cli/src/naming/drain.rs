@@ -51,7 +51,7 @@ fn address(text: &str) -> Result<(String, Option<u16>), &'static str> {
 
 impl DrainArgs {
     fn client(&self, found: &AddressInstance) -> ServiceClient<'_> {
-        ServiceClient { server: &self.server, key: found.service() }
+        ServiceClient::new(&self.server, found.service())
     }
 
     fn label(&self, found: &AddressInstance) -> String {
@@ -254,7 +254,7 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         };
         arguments.report(&before, &after)?;
         for key in after.iter().map(AddressInstance::service).collect::<BTreeSet<_>>() {
-            super::site_copies::print_destination(&ServiceClient { server, key }).await;
+            super::site_copies::print_destination(&ServiceClient::new(server, key)).await;
         }
         let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
         ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;

@@ -1,7 +1,7 @@
 //! Tries a service's check before it is saved: as a dry run, or briefly for a warning.
 
 use crate::output::{OutputArgs, count, rows};
-use crate::{Failure, print_line, warn};
+use crate::{Failure, Progress, print_line, warn};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::naming::{InstanceHealth, InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
@@ -33,14 +33,13 @@ impl DryRunArgs {
     }
 }
 
-/// Maximum number of instances that are probed, and how many at once. The console has the same limits.
+/// Maximum number of instances that are probed. The console has the same limit.
 const MAX_INSTANCES: usize = 100;
-const CONCURRENCY: usize = 4;
+/// Number of instances that are probed at once, each with up to two checks. All may be on one host.
+const CONCURRENCY: usize = 16;
 
 /// Maximum time for which a command that only warns compares.
 pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
-/// Number of concurrent probes in such a comparison.
-const BRIEF_CONCURRENCY: usize = 16;
 
 /// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
 pub(super) fn without_copies<'a>(
@@ -84,7 +83,7 @@ pub(super) async fn passes_or_warn(
     let probes = stream::iter(healthy.clone()).map(|one| async move {
         Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
     });
-    let results = probes.buffer_unordered(BRIEF_CONCURRENCY).take_until(tokio::time::sleep(time_limit));
+    let results = probes.buffer_unordered(CONCURRENCY).take_until(tokio::time::sleep(time_limit));
     let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
     warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
     if let Some((address, result)) = results.iter().find(|(_, result)| lacks_grant(result)) {
@@ -153,8 +152,12 @@ pub(super) async fn run(
         return Err(Failure::failed(format!("the check was not tried: cluster {cluster} has only copies")));
     }
     let limit = if probes_all { instances.len() } else { MAX_INSTANCES };
+    let server = client.server.batching();
+    let batching = &ServiceClient::new(&server, client.key.clone());
+    let progress = &Progress::counting("Probing", "instances", Some(limit.min(instances.len())));
     let probes = instances.iter().take(limit).map(|instance| async move {
-        let test = client.test_check(instance, check, true).await?;
+        let test = batching.test_check(instance, check, true).await?;
+        progress.advance(1);
         match test.errors.first() {
             Some(error) => Err(Failure::failed(&error.message)),
             None => Ok((instance.address(), test)),

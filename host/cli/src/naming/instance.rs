@@ -259,7 +259,7 @@ pub(super) fn print_table(instances: &[InstanceState]) {
 }
 
 async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.client().await?;
     let state = observed_state(&client).await?;
     let instance = arguments.find(&client, &state)?;
     if !output.print(&json!(instance))? {
@@ -284,7 +284,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
     if !weight.is_finite() {
         return Err(Failure::failed(InvalidInstance::Weight));
     }
-    let client = target.service.client().await?;
+    let client = target.client().await?;
     // A member that lags would take a persistent instance for a new one, and revive it.
     let before = if *ephemeral { client.state().await? } else { client.current_state().await? };
     let before = before.unwrap_or_default();
@@ -328,7 +328,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
 }
 
 async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.client().await?;
     let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
@@ -352,7 +352,7 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
 }
 
 async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.client().await?;
     let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::patch(instance, Some(false), None, None)).await?;
@@ -381,7 +381,7 @@ async fn ensure_all_see(
 }
 
 async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
-    let client = arguments.service.client_or_assume_id().await?;
+    let client = arguments.service.client_or_assume_id().await?.only_at(arguments.label());
     let state = client.current_state_with_overrides().await?;
     if remove_leftover(arguments, &client, state.as_ref(), &[OverrideField::Enabled]).await? {
         return Ok(());
@@ -407,7 +407,7 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
 }
 
 async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failure> {
-    let client = arguments.service.client().await?;
+    let client = arguments.client().await?;
     let state = client.existing(client.current_state().await?)?;
     let instance = arguments.find(&client, &state)?;
     let address = arguments.label();
@@ -433,7 +433,7 @@ async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failur
 }
 
 async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), Failure> {
-    let client = arguments.service.client_or_assume_id().await?;
+    let client = arguments.service.client_or_assume_id().await?.only_at(arguments.label());
     let state = client.current_state_with_overrides().await?;
     let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
     if remove_leftover(arguments, &client, state.as_ref(), fields).await? {

@@ -36,6 +36,11 @@ impl InstanceArgs {
         format!("muster instance {action}{cluster} {} {}", client.arguments(), quote(&self.label()))
     }
 
+    /// Returns a client whose states are those of this instance.
+    pub(super) async fn client(&self) -> Result<ServiceClient<'_>, Failure> {
+        Ok(self.service.client().await?.only_at(self.label()))
+    }
+
     fn selector(&self) -> InstanceSelector<'_> {
         InstanceSelector { address: &self.address, cluster: self.cluster.as_deref() }
     }

@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 
 /// Requested page size of the service list; the node may return less.
 const PAGE_SIZE: usize = 10_000;
+/// No longer part of a pattern is sent to the node, which limits the length of a search.
+const MAX_SEARCHED_BYTES: usize = 128;
 
 /// One service. Its summary is missing if it was created or removed between the two requests.
 struct Row {
@@ -92,7 +94,7 @@ impl Row {
 }
 
 pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
-    let mut rows = fetch(scope).await?;
+    let mut rows = fetch(scope, pattern).await?;
     let pattern = WildcardPattern::wildcard(pattern);
     rows.retain(|Row { item, .. }| {
         pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
@@ -122,12 +124,17 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
     output.table(&rows.iter().map(Row::to_json).collect::<Value>(), &columns, rows.iter().map(to_cells))
 }
 
-async fn fetch(scope: &ScopeArgs) -> Result<Vec<Row>, Failure> {
+/// Returns the services that match `pattern`, and perhaps others.
+async fn fetch(scope: &ScopeArgs, pattern: &str) -> Result<Vec<Row>, Failure> {
     let namespace = scope.namespace_id().await?;
+    // Nacos's list takes a regular expression, in which these characters stand for themselves.
+    let parts = pattern.split(|character: char| !character.is_alphanumeric() && !"-_".contains(character));
+    let longest_part = parts.filter(|part| part.len() <= MAX_SEARCHED_BYTES).max_by_key(|part| part.len());
     let mut items = Vec::new();
     for page in 1.. {
         let request = ListNacosServices {
             namespace_id: Some(namespace.clone()),
+            service_name_param: longest_part.map(str::to_owned),
             page_no: Some(page),
             page_size: Some(PAGE_SIZE),
             ..ListNacosServices::default()
@@ -141,7 +148,11 @@ async fn fetch(scope: &ScopeArgs) -> Result<Vec<Row>, Failure> {
             break;
         }
     }
-    let request = ListServiceSummaries { namespace_id: Some(namespace.clone()), ..Default::default() };
+    let request = ListServiceSummaries {
+        namespace_id: Some(namespace.clone()),
+        name: Some(pattern.to_owned()),
+        ..Default::default()
+    };
     let summaries = scope.server.call(&request).await?.data.services;
     let mut summaries: BTreeMap<_, _> = summaries.into_iter().map(|one| (one.name.0.clone(), one)).collect();
     let with_summary = |item: NacosServiceSummary| {

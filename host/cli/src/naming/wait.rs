@@ -93,6 +93,7 @@ fn is_temporary(error: &NodeError) -> bool {
         | NodeError::Certificate(_)
         | NodeError::Json(_)
         | NodeError::TooOld { .. }
+        | NodeError::Shared(_)
         | NodeError::Local(_) => false,
     }
 }

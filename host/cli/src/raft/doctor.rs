@@ -17,6 +17,7 @@ pub(crate) struct DoctorArgs {
 
 pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
     let locked = doctor.data_dir.lock_for_read()?;
+    let _progress = crate::Progress::start("Examining the data file");
     let examination = match offline::examine(&locked.file) {
         Ok(examination) => examination,
         Err(OpenError::Corrupt { path, reason }) => unreadable(

@@ -20,6 +20,8 @@ pub(crate) struct RaftExportArgs {
 
 pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
     let locked = export.data_dir.lock_for_read()?;
+    // Rows on the terminal show their own progress.
+    let progress = export.out.is_some().then(|| crate::Progress::start("Exporting"));
     let written = match &export.out {
         None => offline::export(&locked.file, &mut BufWriter::new(io::stdout().lock())),
         Some(path) => {
@@ -40,6 +42,7 @@ pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
             })
         }
     };
+    drop(progress);
     match written {
         Ok(ExportSummary { rows, last, unconfirmed }) => {
             eprint_line(&format!(

@@ -99,7 +99,8 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
         }
     }
     sites.sort_by(|a, b| (&a.1.name, a.0).cmp(&(&b.1.name, b.0)));
-    let mut services = server.call(&ListServiceSummaries::default()).await?.data.services;
+    let request = ListServiceSummaries { falling_back: true, ..ListServiceSummaries::default() };
+    let mut services = server.call(&request).await?.data.services;
     services.retain(|service| service.destination.is_some());
     let evacuations = warn_if_unknown("the evacuations", server.call(&ListEvacuations {}).await);
     let evacuations = evacuations.map(|response| response.data);

@@ -1,5 +1,6 @@
 //! Client for a node's admin API.
 
+mod batch;
 mod release;
 mod request;
 mod response;
@@ -11,7 +12,7 @@ pub use response::Received;
 use crate::identity::{self, CliIdentity};
 use crate::node_error::{NodeError, RequestFailure};
 use crate::output::announce_server;
-use crate::{Failure, local_node, warn};
+use crate::{Failure, Progress, local_node, warn};
 use http::header::AUTHORIZATION;
 use http::uri::Builder;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
@@ -25,7 +26,7 @@ use muster_settings::GRPC_OFFSET;
 use request::{FORM, REQUEST_TIMEOUT};
 use response::{excerpt, read_envelope, read_text, rejection};
 use std::path::PathBuf;
-use std::sync::{Once, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -72,13 +73,23 @@ pub struct NodeClient {
     /// Set once the node has been asked for its release, and is not too old.
     #[arg(skip)]
     is_supported: OnceCell<()>,
+    /// Set if concurrent requests are combined.
+    #[arg(skip)]
+    batches: Option<Arc<batch::BatchQueue>>,
 }
 
 impl NodeClient {
     /// Returns a client for another member with the same TLS options and login.
     pub fn with_url(&self, url: Uri) -> Self {
         let login_url = Some(self.url.clone());
-        Self { url, login_url, http: OnceLock::new(), is_supported: OnceCell::new(), ..self.clone() }
+        Self {
+            url,
+            login_url,
+            http: OnceLock::new(),
+            is_supported: OnceCell::new(),
+            batches: None,
+            ..self.clone()
+        }
     }
 
     /// Returns a client for a foreign server, which must not see this node's credentials.
@@ -141,7 +152,11 @@ impl NodeClient {
         adjust: impl FnOnce(AdminRequest) -> AdminRequest,
     ) -> Result<Received<R::Response>, RequestFailure> {
         let request = adjust(self.encode(request)?);
-        let response = self.fetch(&request).await;
+        let _progress = Progress::start("Waiting for the node");
+        let response = match Box::pin(self.fetch_in_batch(&request)).await {
+            Some(response) => response,
+            None => self.fetch(&request).await,
+        };
         response
             .and_then(|response| Received::read(response, R::OUTPUT))
             .map_err(|error| self.failure(&request, error))

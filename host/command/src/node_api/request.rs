@@ -11,6 +11,7 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const FORM: &str = "application/x-www-form-urlencoded";
 
 /// A request that can be sent again.
+#[derive(Clone)]
 pub struct AdminRequest {
     pub(super) method: Method,
     /// Path and query, relative to the context path.

@@ -7,7 +7,8 @@ use super::{Call, ConfigHttpState, offload_if, search};
 use crate::name_index::name_order;
 use muster_api::configs::{
     CompareConfigs, ComparedConfig, ComparedVersion, ConfigCatalog, ConfigComparison, ConfigLineMatch,
-    ConfigSummary, DeletedConfig, DeletedConfigs, FindConfigs, ListDeletedConfigs,
+    ConfigLines, ConfigSummary, DeletedConfig, DeletedConfigs, FindConfigLines, FindConfigs,
+    ListDeletedConfigs,
 };
 use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{Config, ConfigKey, ConfigVersion};
@@ -23,11 +24,14 @@ const DEFAULT_LIMIT: usize = 1_000;
 const MAX_LIMIT: usize = 100_000;
 /// Maximum number of configurations that a search finds by their content.
 const MAX_CONTENT_MATCHES: usize = 500;
+/// Maximum size of the lines that a search returns.
+const MAX_LINE_BYTES: usize = 32 << 20;
 
 type Entry = (ConfigKey, Arc<Config>);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<FindConfigs>(V3, async_handler!(list));
+    table.route::<FindConfigLines>(V3, async_handler!(lines));
     table.route::<ListDeletedConfigs>(V3, async_handler!(list_deleted));
     table.route::<CompareConfigs>(V3, async_handler!(compare));
 }
@@ -128,6 +132,30 @@ async fn list(call: &Call<'_>) -> HttpResult {
         found.sort_unstable();
         let items = found.iter().filter_map(|(.., at)| summary(&all[*at], lines.remove(at))).collect();
         reply::enveloped(ConfigCatalog { total, truncated: truncated || total > limit, items })
+    })
+    .await
+}
+
+async fn lines(call: &Call<'_>) -> HttpResult {
+    let text =
+        call.params.raw("text").filter(|text| !text.is_empty()).ok_or_else(|| ApiError::missing("text"))?;
+    let text = search::check_term(text, &["text"])?.to_owned();
+    let selection = search::parse_search(call, "blur")?;
+    // Even small contents can have very many lines.
+    let slot = call.app.content_scans.acquire(call).await?;
+    let (_, all) = search::find_readable(call, &selection, search::ALL).await?;
+    let found = call.app.configs.find_all_lines(&all, text, MAX_LINE_BYTES).await?.ok_or_else(|| {
+        let mebibytes = MAX_LINE_BYTES >> 20;
+        ApiError::illegal(format!(
+            "the matching lines exceed {mebibytes} MiB: search for a longer text, or in one group"
+        ))
+    })?;
+    send_json(Some(slot), move || {
+        let describe = |(at, lines): (usize, _)| {
+            let key = &all[at].0;
+            ConfigLines { group_name: key.group().to_owned(), data_id: key.data_id().to_owned(), lines }
+        };
+        reply::enveloped(found.into_iter().map(describe).collect::<Vec<_>>())
     })
     .await
 }

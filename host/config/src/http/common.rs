@@ -5,8 +5,10 @@ use crate::admission::{Purpose, Run};
 use crate::change::{Change, Edit};
 use crate::error::summarise_findings;
 use crate::guards::{GuardError, WriteGuards};
+use crate::transfer::CONCURRENT_COMMITS;
 use crate::{Author, LoadedVersion, Publication, PublishWarnings, version_of};
 use ::http::{HeaderName, HeaderValue};
+use futures_util::future::join_all;
 use muster_api::headers::ROLLBACK_HEADER;
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
 use muster_core::config::{
@@ -244,8 +246,11 @@ pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
     let admission =
         configs.admit(Change { edits, ..Change::default() }, &author, Purpose::ApplyEach, Run::Real).await?;
     let deletions: Vec<_> = admission.split().map(|(_, admitted)| admitted).collect::<Result<_, _>>()?;
-    for admitted in deletions {
-        configs.commit(admitted, &author).await?;
+    let mut pending = deletions.into_iter();
+    while pending.len() > 0 {
+        let batch =
+            pending.by_ref().take(CONCURRENT_COMMITS).map(|admitted| configs.commit(admitted, &author));
+        join_all(batch.collect::<Vec<_>>()).await.into_iter().collect::<Result<(), _>>()?;
     }
     Ok(())
 }

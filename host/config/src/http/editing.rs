@@ -4,15 +4,12 @@ use super::explain::{label_texts, version_status};
 use super::history::gray_name;
 use super::listen::listeners;
 use super::review::beta_rule;
-use super::{Call, ConfigHttpState, common, content, releases, review};
-use crate::admission::{Purpose, Run, Verdict};
-use crate::change::{Edit, Publication};
+use super::{Call, ConfigHttpState, common, content, releases};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
 use muster_api::configs::{
-    self as api, CheckConfig, ConfigAudience, ConfigChange, ConfigChanges, ConfigCheck, ConfigListener,
-    ConfigListenerClient, ConfigOperation, ConfigRevision, ConfigState, GetConfigAudience, GetConfigState,
-    ListConfigChanges,
+    self as api, ConfigAudience, ConfigChange, ConfigChanges, ConfigListener, ConfigListenerClient,
+    ConfigOperation, ConfigRevision, ConfigState, GetConfigAudience, GetConfigState, ListConfigChanges,
 };
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
@@ -29,7 +26,6 @@ const MAX_HISTORY_LIMIT: usize = 5_000;
 /// The handlers read the key as Nacos's routes do, which authorizes it before other parameters are validated.
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<GetConfigState>(V3, async_handler!(state));
-    route!(table, V3, untyped CheckConfig => async check_content);
     route!(table, V3, untyped ListConfigChanges => async history);
     table.route::<GetConfigAudience>(V3, async_handler!(audience));
 }
@@ -89,34 +85,6 @@ async fn state(call: &Call<'_>) -> HttpResult {
             secret,
         )),
     }
-}
-
-/// Checks a content, whose parameters are read as those of a publish.
-async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
-    let key = common::key(call)?;
-    let content = call.params.raw("content").ok_or_else(|| ApiError::missing("content"))?;
-    let metadata =
-        PublishMetadata { kind: common::kind(call.params.get("type"), &key), ..PublishMetadata::default() };
-    let edit =
-        Edit::from(Publication { key, content: content.to_owned(), metadata, gray: None, cas_md5: None });
-    let author = common::author(call);
-    let run = Run::Dry { reveal: false };
-    let mut admission = call.app.configs.admit(edit.into(), &author, Purpose::Apply, run).await?;
-    let Verdict { approval, refusal, kind, syntax_error, validation, .. } =
-        admission.verdicts.pop().unwrap_or_default();
-    if let Some(error @ (PublishError::Invalid(_) | PublishError::Secret(_))) = refusal {
-        return Err(error.into());
-    }
-    Ok(ConfigCheck {
-        kind: kind.into(),
-        rejected: refusal.is_some(),
-        refusal_cause: refusal.as_ref().map(Into::into),
-        refusal: refusal.map(|error| error.to_string()),
-        approvers: approval.map(|rule| rule.approvers().to_owned()),
-        error: syntax_error.map(review::syntax_error),
-        findings: validation.findings,
-        skipped: validation.skipped,
-    })
 }
 
 /// Lists the changes, newest first, each with the history records that hold the content before and after it.

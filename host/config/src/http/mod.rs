@@ -8,6 +8,7 @@ mod capacity;
 mod catalog;
 mod change;
 mod changes;
+mod checks;
 mod common;
 mod content;
 mod editing;
@@ -164,6 +165,7 @@ pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     v2::routes(&mut config_routes);
     v3::routes(&mut config_routes);
     catalog::routes(&mut config_routes);
+    checks::routes(&mut config_routes);
     editing::routes(&mut config_routes);
     terms::routes(&mut config_routes);
     changes::routes(&mut config_routes);

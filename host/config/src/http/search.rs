@@ -47,7 +47,7 @@ pub(super) fn check_term<'t>(text: &'t str, names: &[&str]) -> Result<&'t str, A
 }
 
 /// Parses the search parameters.
-fn parse_search(call: &Call<'_>, default: &str) -> Result<ConfigSearch, ApiError> {
+pub(super) fn parse_search(call: &Call<'_>, default: &str) -> Result<ConfigSearch, ApiError> {
     let exact = match call.params.or("search", default) {
         "accurate" => true,
         "blur" => false,

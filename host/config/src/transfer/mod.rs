@@ -13,8 +13,8 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use tokio::runtime::Handle;
 
-/// Number of concurrent publishes, which the store batches into few log entries.
-const IMPORT_BATCH_SIZE: usize = 64;
+/// Number of concurrent commits of a bulk change, which the store batches into few log entries.
+pub(crate) const CONCURRENT_COMMITS: usize = 64;
 /// Maximum number of problems that an error message lists.
 const MAX_SHOWN_PROBLEMS: usize = 20;
 
@@ -228,7 +228,7 @@ impl ConfigService {
         let mut pending = admission.split().collect::<Vec<_>>().into_iter();
         while pending.len() > 0 {
             let mut batch = Vec::new();
-            for (key, admitted) in pending.by_ref().take(IMPORT_BATCH_SIZE) {
+            for (key, admitted) in pending.by_ref().take(CONCURRENT_COMMITS) {
                 let commit = async move { self.commit_unless_stored(admitted?, author).await };
                 batch.push(async move { (key, commit.await) });
             }

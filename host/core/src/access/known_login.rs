@@ -66,9 +66,22 @@ pub fn logins_of(known: &[KnownLogin], name: &str) -> Vec<KnownLogin> {
     people(&|login| named.iter().any(|own| is_own(login, own))).into_iter().cloned().collect()
 }
 
+/// Returns whether `name` is `account`, or finds it as that of a provider, whose logins may have expired.
+pub fn is_actor(account: &str, name: &str) -> bool {
+    let login = || KnownLogin { account: account.into(), id: account.into(), ..KnownLogin::default() };
+    account == name
+        || (super::Provider::of_account(account).is_some() && !logins_of(&[login()], name).is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_person_is_found_without_provider_or_domain() {
+        assert!(is_actor("ldap:dana", "Dana") && is_actor("oidc:dana@a.example", "ldap:dana"));
+        assert!(!is_actor("oidc:dana@a.example", "dana@b.example") && !is_actor("key:dana", "dana"));
+    }
 
     #[test]
     fn a_person_is_found_at_both_providers_but_no_namesake_is() {

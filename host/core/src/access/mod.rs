@@ -15,7 +15,7 @@ mod resource_ref;
 mod rule_index;
 
 pub use command::AccessCommand;
-pub use known_login::{KnownLogin, logins_of};
+pub use known_login::{KnownLogin, is_actor, logins_of};
 pub use lockout::{
     ConnectionReview, LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission,
 };

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries per log. The oldest are evicted.
 const MAX_ENTRIES: u64 = 50_000;
-const MAX_ROWS_PER_ENTRY: usize = 20;
+/// Maximum number of objects that one entry of the audit log names.
+pub const MAX_ROWS_PER_ENTRY: usize = 20;
 const MAX_FIELDS_PER_ROW: usize = 20;
 /// Maximum length in bytes of the permissions, users or roles that one field lists as added or removed.
 const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;

@@ -26,7 +26,7 @@ mod staged;
 mod unchanged;
 mod upload;
 
-pub use audit::{AuditedCommand, describe, range_key};
+pub use audit::{AuditedCommand, MAX_ROWS_PER_ENTRY, describe, range_key};
 pub use audit_trim::{AuditTrim, AuditUsage};
 pub use change::ChangeCommand;
 pub use memory::MemoryRows;

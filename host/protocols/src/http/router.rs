@@ -31,6 +31,8 @@ pub enum RouteHandler<S> {
     /// Waits for an event, with its own timeout. The future owns its data, so the request's buffers are
     /// released meanwhile.
     LongPoll(fn(&HttpCall<'_, S>) -> Result<LongPollFuture, ApiError>),
+    /// The body lists requests to other routes, which the front end runs. See [`muster_api::batch`].
+    Batch,
 }
 
 /// The result of invoking a handler.
@@ -44,6 +46,7 @@ pub(super) enum Invocation<'a> {
 pub(super) trait ErasedHandler: Send + Sync {
     /// Returns whether it has no synchronous path.
     fn is_async(&self) -> bool;
+    fn is_batch(&self) -> bool;
     /// Runs the synchronous path, if possible.
     fn try_immediate(&self, request: &HttpRequest<'_>) -> Option<HttpResult>;
     fn run<'a>(&'a self, request: &'a HttpRequest<'a>) -> Invocation<'a>;
@@ -56,7 +59,11 @@ struct BoundHandler<S> {
 
 impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
     fn is_async(&self) -> bool {
-        matches!(self.handler, RouteHandler::Async(_) | RouteHandler::LongPoll(_))
+        matches!(self.handler, RouteHandler::Async(_) | RouteHandler::LongPoll(_) | RouteHandler::Batch)
+    }
+
+    fn is_batch(&self) -> bool {
+        matches!(self.handler, RouteHandler::Batch)
     }
 
     fn try_immediate(&self, request: &HttpRequest<'_>) -> Option<HttpResult> {
@@ -64,7 +71,7 @@ impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
         match self.handler {
             RouteHandler::Immediate(handler) => Some(handler(&call)),
             RouteHandler::FastPath(handler, _) => handler(&call),
-            RouteHandler::Async(_) | RouteHandler::LongPoll(_) => None,
+            RouteHandler::Async(_) | RouteHandler::LongPoll(_) | RouteHandler::Batch => None,
         }
     }
 
@@ -76,6 +83,7 @@ impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
                 Invocation::Async(handler(call))
             }
             RouteHandler::LongPoll(handler) => Invocation::LongPoll(handler(&call)),
+            RouteHandler::Batch => Invocation::Done(Err(ApiError::illegal("a batch cannot contain a batch"))),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Has the node check the changes before the first write, and compares them with the waiting proposals.
 
 use super::ConfigApplyArgs;
-use super::plan::Change;
+use super::plan::{Change, fitting};
 use crate::config::findings::{print_finding, print_findings};
 use crate::config::write::formal;
-use crate::{Failure, eprint_line, output, warn};
+use crate::{Failure, Progress, eprint_line, output, warn};
 use muster_api::codes::CHANGE_TOO_LARGE;
 use muster_api::configs::{
     ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases, SkipReason,
@@ -32,22 +32,19 @@ pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> Change
 /// Returns whether it takes them all at once.
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
     let total = changes.len();
+    let progress = Progress::counting("Checking", "changes", Some(total));
     let mut rest = changes;
     let mut refused = 0;
     let mut is_atomic = true;
     let mut may_write = true;
     let mut without_rules = 0;
     while !rest.is_empty() {
-        let mut bytes = 0;
-        let fitting = rest.iter().take(MAX_CHECKED_EDITS).take_while(|change| {
-            bytes += change.file.as_ref().map_or(0, |(_, item)| item.content.len());
-            bytes <= MAX_CHECKED_BYTES
-        });
-        let count = fitting.count().max(1);
+        let count = fitting(rest, MAX_CHECKED_EDITS, MAX_CHECKED_BYTES);
         let (part, after) = std::mem::take(&mut rest).split_at_mut(count);
         rest = after;
         let check = CheckChange(request(arguments, part));
         let review = arguments.scope.server.send(&check, |request| request.read_only()).await?.data;
+        progress.advance(count);
         let is_too_large =
             review.refusal.as_ref().is_some_and(|why| why.code == Some(CHANGE_TOO_LARGE.number));
         is_atomic &= count == total && !is_too_large;

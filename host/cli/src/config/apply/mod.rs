@@ -6,18 +6,18 @@ mod prune;
 
 use super::ScopeArgs;
 use super::findings::print_finding;
-use super::write::{self, CommentArgs};
+use super::write::CommentArgs;
 use crate::output::{OutputArgs, count, print_raw};
-use crate::{Failure, exit, print_line, warn};
-use muster_api::configs::{
-    ChangeRequest, ConfigRelease, ConfigTerms, ProposeConfig, SubmitChange, WriteConfig,
-};
+use crate::{Failure, Progress, exit, print_line, warn};
+use muster_api::configs::{ChangeRequest, ConfigRelease, SubmitChange};
 use muster_base::escape;
 use muster_command::namespaces;
 use muster_config::archive::{DirectoryContents, read_directory};
+use muster_core::config::MAX_CHANGE_BYTES;
+use muster_core::persist::MAX_ROWS_PER_ENTRY;
 use plan::Change;
 use prune::PruneArgs;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -107,15 +107,16 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
         print_finding(name, false, format!("a waiting proposal {effect}: {advice}"));
     }
     let is_atomic = check::check(arguments, &mut changes).await?;
-    // If they are made one by one, each must meet the rules that it was checked against.
+    // If they are made in parts, each must meet the rules that it was checked against.
     changes.sort_by_key(|change| !change.has_rules);
     Ok(CheckedPlan { changes, is_atomic, waiting })
 }
 
-/// Makes or proposes all changes in one request, and returns the id of the proposal.
-async fn send_all(
+/// Makes or proposes changes in one request, and returns the id of the proposal.
+async fn send(
     arguments: &ConfigApplyArgs,
-    CheckedPlan { changes, waiting, .. }: &CheckedPlan,
+    changes: &[Change],
+    waiting: &[ConfigRelease],
 ) -> Result<Option<String>, Failure> {
     let name = |change: &Change| (change.config.group_name.clone(), change.config.data_id.clone());
     let planned: BTreeMap<_, _> = changes.iter().map(|change| (name(change), change.md5())).collect();
@@ -134,62 +135,80 @@ async fn send_all(
     Ok(arguments.scope.server.call(&request).await?.data.proposal)
 }
 
-/// Makes the changes together, or else up to the first that fails, and prints the status of each.
+/// Prints a change with its status, and returns its report.
+fn report(
+    ConfigApplyArgs { dry_run, output, .. }: &ConfigApplyArgs,
+    change: &Change,
+    status: &str,
+) -> Result<Value, Failure> {
+    let details = change.details();
+    let diff = dry_run.then(|| change.diff()).flatten();
+    if output.is_table() {
+        let separator = if details.is_empty() { "" } else { ": " };
+        let title = format!("{} {}", change.action(), change.name());
+        print_line(&escape::line(&format!("{status:<7}  {title}{separator}{}", details.join("; "))));
+        print_raw(&escape::lines(diff.as_deref().unwrap_or_default()))?;
+    }
+    Ok(json!({
+        "action": change.action(),
+        "namespaceId": change.config.namespace_id,
+        "groupName": change.config.group_name,
+        "dataId": change.config.data_id,
+        "details": details,
+        "diff": diff,
+        "status": status,
+    }))
+}
+
+/// Makes the changes together, or else in parts up to the first that fails, and prints the status of each.
 async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), Failure> {
-    let changes = &plan.changes;
+    let CheckedPlan { changes, is_atomic, waiting } = plan;
     let ConfigApplyArgs { dry_run, propose, output, .. } = arguments;
     let is_text = output.is_table();
-    let is_sent = plan.is_atomic && !dry_run && !changes.is_empty();
-    let together = if is_sent { Some(send_all(arguments, plan).await) } else { None };
-    if !plan.is_atomic && changes.len() > 1 {
-        warn("these changes are made one by one: they are too large for one request");
+    if !is_atomic && changes.len() > 1 {
+        warn("these changes are made in several parts: they are too large for one request");
     }
-    let proposal = together.as_ref().and_then(|result| result.as_ref().ok()?.as_deref());
-    let mut failure = together.as_ref().and_then(|result| Some(result.as_ref().err()?.to_string()));
+    let progress = Progress::counting("Applying", "changes", Some(changes.len()));
+    let mut proposal = None;
+    let mut failure = None;
     let mut reports = Vec::new();
     let mut applied = 0;
-    let success = if propose.is_some() { "waiting" } else { "done" };
-    for change in changes {
-        let title = format!("{} {}", change.action(), change.name());
+    let mut rest = &changes[..];
+    while !rest.is_empty() {
+        // The audit entry of a part names all of its configurations.
+        let count = if *is_atomic {
+            rest.len()
+        } else {
+            plan::fitting(rest, MAX_ROWS_PER_ENTRY, MAX_CHANGE_BYTES as usize)
+        };
+        let part;
+        (part, rest) = rest.split_at(count);
         let status = match () {
             () if *dry_run => "planned",
-            () if together.is_some() && failure.is_some() => "failed",
-            () if together.is_some() => success,
             () if failure.is_some() => "skipped",
-            () => match send(arguments, change, &plan.waiting).await {
-                Ok(()) => {
-                    applied += 1;
-                    success
+            () => match send(arguments, part, waiting).await {
+                Ok(id) => {
+                    proposal = id;
+                    applied += count;
+                    if propose.is_some() { "waiting" } else { "done" }
                 }
                 Err(reason) => {
-                    failure = Some(format!("cannot {title}: {reason}"));
+                    failure = Some(reason.to_string());
                     "failed"
                 }
             },
         };
-        let details = change.details();
-        let diff = dry_run.then(|| change.diff()).flatten();
-        if is_text {
-            let separator = if details.is_empty() { "" } else { ": " };
-            print_line(&escape::line(&format!("{status:<7}  {title}{separator}{}", details.join("; "))));
-            print_raw(&escape::lines(diff.as_deref().unwrap_or_default()))?;
+        progress.advance(count);
+        for change in part {
+            reports.push(report(arguments, change, status)?);
         }
-        reports.push(json!({
-            "action": change.action(),
-            "namespaceId": change.config.namespace_id,
-            "groupName": change.config.group_name,
-            "dataId": change.config.data_id,
-            "details": details,
-            "diff": diff,
-            "status": status,
-        }));
     }
     output
         .print(&json!({ "dryRun": dry_run, "changes": reports, "proposal": proposal, "error": failure }))?;
     let total = count(changes.len(), "change");
     let verb = if propose.is_some() { "proposed" } else { "made" };
     if let Some(failure) = failure {
-        let done = if together.is_some() {
+        let done = if *is_atomic {
             "the changes are made all or none".into()
         } else {
             format!("{applied} of {total} {verb}")
@@ -206,35 +225,4 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
         });
     }
     Ok(())
-}
-
-/// Makes or proposes one change, unless the configuration has changed since the plan.
-async fn send(
-    arguments: &ConfigApplyArgs,
-    change: &Change,
-    waiting: &[ConfigRelease],
-) -> Result<(), Failure> {
-    let server = &arguments.scope.server;
-    let config = change.config.clone();
-    let terms = ConfigTerms { expected_md5: Some(change.expected_md5()), ..arguments.comment.terms() };
-    match (change.publication(), &arguments.propose) {
-        (None, None) => write::remove(server, config, terms).await,
-        (None, Some(_)) => {
-            Err(Failure::failed("a deletion can be proposed only once every member is upgraded"))
-        }
-        // Only this route can mark a content as a secret.
-        (Some(_), None) if change.is_secret() => {
-            server.call(&SubmitChange(check::request(arguments, std::slice::from_ref(change)))).await?;
-            Ok(())
-        }
-        (Some(publish), None) => write::publish(server, publish, terms).await.map(drop),
-        (Some(publish), Some(note)) => {
-            let edit = [((config.group_name, config.data_id), change.md5())];
-            if waiting.iter().all(|proposal| check::proposed(proposal) != edit) {
-                let terms = ConfigTerms { comment: Some(note.clone()), ..terms };
-                server.call(&ProposeConfig(WriteConfig { publish, terms })).await?;
-            }
-            Ok(())
-        }
-    }
 }

@@ -1,23 +1,26 @@
 //! Compares the files of a directory with a namespace.
 
 use super::prune::PruneArgs;
-use crate::Failure;
 use crate::config::findings::{has_same_lines, print_finding};
 use crate::config::write::{ABSENT, formal, read_state};
 use crate::config::{ScopeArgs, list};
 use crate::output::{count, date};
+use crate::{Failure, Progress};
+use futures_util::{StreamExt, stream};
 use muster_api::common::{ConfigParams, Verbatim};
-use muster_api::configs::{ChangeEdit, ConfigState, ConfigSummary, EditAction, PublishConfig};
+use muster_api::configs::{ChangeEdit, ConfigState, ConfigSummary, EditAction};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
 use muster_config::md5_of;
 use muster_core::config::{ConfigType, PublishMetadata};
 use similar::TextDiff;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// After this time, a difference is no longer the shortest one.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
+
+const CONCURRENT_READS: usize = 16;
 
 /// A configuration that differs from the directory.
 pub(super) struct Change {
@@ -57,15 +60,32 @@ pub(super) async fn plan(
     let changed = files.items.into_iter().filter(|(key, (_, item))| {
         new_types.contains_key(key) || stored.get(key) != Some(&md5_of(&item.content).to_string())
     });
-    let candidates =
-        changed.map(|(key, file)| (key, Some(file))).chain(omitted.into_iter().map(|key| (key, None)));
+    let candidates: Vec<_> = changed
+        .map(|(key, file)| (key, Some(file)))
+        .chain(omitted.into_iter().map(|key| (key, None)))
+        .collect();
+    let progress = Progress::counting("Comparing", "configurations", Some(candidates.len()));
+    let listed: BTreeSet<_> = summaries.iter().map(|one| (&one.group_name, &one.data_id)).collect();
+    let reads = candidates.into_iter().map(|(key, file)| {
+        let exists = stored.contains_key(&key) || listed.contains(&(&key.0, &key.1));
+        let new_type = new_types.get(&key).copied();
+        let config =
+            ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name: key.0, data_id: key.1 };
+        async move {
+            let state = if exists {
+                read_state(&scope.server, config.clone()).await
+            } else {
+                Ok(ConfigState::default())
+            };
+            (config, file, new_type, state)
+        }
+    });
+    let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
 
     let mut changes = Vec::new();
-    for ((group_name, data_id), mut file) in candidates {
-        let name = format!("{group_name}/{data_id}");
-        let new_type = new_types.get(&(group_name.clone(), data_id.clone())).copied();
-        let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
-        let state = read_state(&scope.server, config.clone()).await;
+    while let Some((config, mut file, new_type, state)) = reads.next().await {
+        progress.advance(1);
+        let name = format!("{}/{}", config.group_name, config.data_id);
         let state = state.map_err(|reason| Failure::failed(format!("cannot read {name}: {reason}")))?;
         let is_done = match &file {
             Some((_, item)) => new_type.is_none() && state.content.as_deref() == Some(&item.content),
@@ -87,15 +107,26 @@ pub(super) async fn plan(
         }
         changes.push(Change { config, file, state, has_rules: false });
     }
+    let changed: BTreeSet<_> = changes.iter().map(Change::name).collect();
     for ConfigSummary { group_name, data_id, betas, .. } in with_betas {
         let name = format!("{group_name}/{data_id}");
         // A change names them in its details.
-        if changes.iter().all(|change| change.name() != name) {
+        if !changed.contains(&name) {
             let betas = count(betas, "beta release");
             print_finding(name, false, format!("the clients of {betas} do not get this file"));
         }
     }
     Ok(changes)
+}
+
+/// Returns how many of the first `changes` fit into a request with these limits: at least one.
+pub(super) fn fitting(changes: &[Change], max_edits: usize, max_bytes: usize) -> usize {
+    let mut bytes = 0;
+    let fits = |change: &&Change| {
+        bytes += change.bytes();
+        bytes <= max_bytes
+    };
+    changes.iter().take(max_edits).take_while(fits).count().max(1)
 }
 
 impl Change {
@@ -115,9 +146,9 @@ impl Change {
         formal(&self.state).map_or(ABSENT, |version| &version.md5).to_owned()
     }
 
-    /// Returns whether the file was exported from a secret.
-    pub(super) fn is_secret(&self) -> bool {
-        self.file.as_ref().is_some_and(|(_, item)| item.metadata.is_from_secret)
+    /// Returns what it counts towards the size of a request.
+    pub(super) fn bytes(&self) -> usize {
+        self.file.as_ref().map_or(0, |(_, item)| item.content.len() + item.metadata.encrypted_key.len())
     }
 
     /// Returns the MD5 of the file.
@@ -147,22 +178,6 @@ impl Change {
             secret: metadata.is_from_secret,
             ..edit
         }
-    }
-
-    /// Returns the request that publishes the file by itself, which nodes of every release take.
-    pub(super) fn publication(&self) -> Option<PublishConfig> {
-        let (_, ArchiveItem { content, metadata, .. }) = self.file.as_ref()?;
-        Some(PublishConfig {
-            config: self.config.clone(),
-            content: Verbatim(content.clone()),
-            kind: metadata.kind.map(Into::into),
-            app_name: metadata.app.as_deref().map(Into::into),
-            desc: metadata.description.as_deref().map(Into::into),
-            config_tags: metadata.tags.as_ref().map(|tags| tags.join(",")),
-            encrypted_data_key: Some(metadata.encrypted_key.to_string()),
-            keep_notes: Some(true),
-            ..PublishConfig::default()
-        })
     }
 
     /// Returns the contents before and after an update.

@@ -1,44 +1,50 @@
 //! Finds the changes that the node would refuse, before the first is made.
 
 use super::bindings::BindingChange;
-use super::plan::{Action, Change};
-use crate::Failure;
+use super::plan::{Action, Phase};
+use super::service::ServicePlan;
+use crate::{Failure, Progress};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use muster_api::batch::MAX_BATCH_REQUESTS;
 use muster_api::naming::{ServiceChangeKind, ValidateServiceChange};
-use muster_command::node_error::RequestFailure;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::check_binding::MAX_CHECK_BINDINGS;
 use muster_settings::declaration::DeclaredService;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// What the changes so far add to the node's quotas, by the kind of item and the place where it counts.
-#[derive(Default)]
-pub(super) struct Admission<'a> {
-    pending: BTreeMap<(&'static str, [&'a str; 3]), i32>,
-}
-
-impl<'a> Admission<'a> {
-    /// Asks whether the node would accept `change` after those that were passed before it.
-    pub(super) async fn admit(
-        &mut self,
-        client: &ServiceClient<'_>,
-        declared: &'a DeclaredService,
-        change: &Change,
-    ) -> Result<(), RequestFailure> {
+/// Checks that the node would accept every change after those before it.
+pub(super) async fn admit_services(plans: &[ServicePlan<'_>]) -> Result<(), Failure> {
+    // What the changes so far add to the node's quotas, by the kind of item and the place where it counts.
+    let mut added = BTreeMap::<_, i32>::new();
+    let total = plans.iter().map(|plan| plan.changes.len()).sum();
+    let progress = &Progress::counting("Validating", "changes", Some(total));
+    let of_phase = |phase| {
+        plans.iter().flat_map(move |plan| plan.changes_of(phase).iter().map(move |change| (plan, change)))
+    };
+    let validations = Phase::ALL.into_iter().flat_map(of_phase).map(|(plan, change)| {
+        let ServicePlan { declared, client, .. } = plan;
         let key = &declared.key;
         let place = match change.kind {
             "check" => [key.namespace(), key.group(), key.name()],
             _ => [key.namespace(), "", ""],
         };
-        let pending = self.pending.entry((change.kind, place)).or_default();
+        let pending = added.entry((change.kind, place)).or_default();
         let request = validation(client, declared, &change.request, *pending);
         *pending += match change.action {
             Action::Create => 1,
             Action::Update => 0,
             Action::Delete => -1,
         };
-        client.server.send(&request, |request| request.read_only()).await.map(drop)
-    }
+        async move {
+            let verdict = client.server.send(&request, |request| request.read_only()).await;
+            progress.advance(1);
+            verdict.map(drop).map_err(|failure| {
+                Failure::failed(format!("cannot {}: {failure}\nnothing was changed", plan.summarize(change)))
+            })
+        }
+    });
+    stream::iter(validations).buffered(MAX_BATCH_REQUESTS).try_collect().await
 }
 
 fn validation(

@@ -26,6 +26,17 @@ impl Action {
     }
 }
 
+/// Nothing is removed before all additions of the file have succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Add,
+    Prune,
+}
+
+impl Phase {
+    pub(super) const ALL: [Self; 2] = [Self::Add, Self::Prune];
+}
+
 /// One change of a plan.
 #[derive(Debug)]
 pub(super) struct Change {

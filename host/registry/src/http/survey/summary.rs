@@ -8,6 +8,7 @@ use crate::http::long_reply;
 pub use muster_api::views::{ServiceName, ServiceSummary};
 use muster_cluster::{Aggregated, MissingMember};
 use muster_core::access::Action;
+use muster_core::config::WildcardPattern;
 use muster_core::events::InstanceOutage;
 use muster_core::facts::KEY_SINGLE_PRIMARY;
 use muster_core::health::CheckRules;
@@ -143,7 +144,7 @@ fn passes_writable_replicas(snapshot: &ServiceSnapshot, rules: &CheckRules) -> b
 }
 
 /// Returns the services that the caller may read in `namespaceId`, or in all namespaces, sorted.
-/// The parameters `address` and `search` select among their summaries.
+/// The parameters `name`, `address` and `search` select among their summaries.
 ///
 /// # Errors
 /// Fails if the node is overloaded or shutting down.
@@ -160,6 +161,7 @@ pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<Visible
     let principal = call.principal.clone();
     let protection = call.app.lists.protection();
     let namespace = call.params.get("namespaceId").map(str::to_owned);
+    let name = WildcardPattern::wildcard(call.params.or("name", ""));
     let address = call.params.get("address").map(str::to_owned);
     let search = call.params.get("search").map(str::to_lowercase);
     let summarize = move || {
@@ -169,7 +171,8 @@ pub async fn services(call: &Call<'_>, as_of: AsOf) -> Result<Aggregated<Visible
         };
         let is_selected = |service: &ServiceSnapshot| {
             let has_address = |part| service.instances.iter().any(|one| one.address().contains(part));
-            address.as_deref().is_none_or(has_address)
+            name.matches(service.key.name())
+                && address.as_deref().is_none_or(has_address)
                 && search.as_ref().is_none_or(|text| mentions(service, &survey, text))
         };
         let grouping = survey.grouping(is_visible);

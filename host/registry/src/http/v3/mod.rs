@@ -22,8 +22,9 @@ mod test_check;
 mod validation;
 
 use super::error::ErrorFormat;
-use super::router::{ApiVersion, HttpRoutes, RouteFamily, Table};
+use super::router::{ApiVersion, HttpRoutes, RouteFamily, RouteHandler, Table};
 use crate::filters::FilterBinder;
+use muster_api::batch::{ReadBatch, WriteBatch};
 
 /// The v3 routes, which cannot be disabled.
 pub(super) const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
@@ -47,6 +48,8 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     test_check::routes(table);
     validation::routes(table);
     clients::routes(table);
+    table.route::<ReadBatch>(V3, RouteHandler::Batch);
+    table.route::<WriteBatch>(V3, RouteHandler::Batch);
 }
 
 /// Registers the routes for filter bindings and subscriber labels.

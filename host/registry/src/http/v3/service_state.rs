@@ -9,9 +9,10 @@ use crate::http::survey::situation::Survey;
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
     CheckProgress, EffectiveCheck, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck,
-    ServiceContents, UndoCheck, ValidateCheck, ValidatedCheck, pairs,
+    ServiceContents, UndoCheck, ValidateCheck, ValidatedCheck, format_address, pairs,
 };
 use muster_cluster::{Aggregated, missing_members};
+use muster_core::Listed;
 use muster_core::access::Action;
 use muster_core::instance::Instance;
 use muster_core::named_check::{CheckSource, SelectedCheck};
@@ -40,11 +41,25 @@ struct Instances {
     overridden: Option<BTreeMap<String, OverriddenInstance>>,
     origins: Option<Origins>,
     concerns: InstanceConcerns,
+    /// Selects instances, if it is set.
+    address: Option<String>,
+}
+
+impl Instances {
+    fn selected(&self) -> impl Iterator<Item = &Listed> {
+        let is_at = |one: &Listed, address: &str| {
+            address.contains(&*one.ip) && format_address(&one.ip, one.port) == address
+        };
+        self.snapshot
+            .instances
+            .iter()
+            .filter(move |one| self.address.as_ref().is_none_or(|address| is_at(one, address)))
+    }
 }
 
 impl Serialize for Instances {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.snapshot.instances.iter().map(|instance| {
+        serializer.collect_seq(self.selected().map(|instance| {
             let overridden = self.overridden.as_ref().map(|all| all.get(&instance.metadata_id()));
             let registered = overridden.flatten().map(|one| &one.registered);
             let registered = registered.or_else(|| self.registered.get(&instance.address()));
@@ -103,10 +118,17 @@ async fn state(call: &Call<'_>) -> HttpResult {
         dns_name: call.app.published().dns_name(&key),
         primary: snapshot.primary_status(),
         checks: checks(call, &snapshot),
-        instances: Instances { snapshot, registered, overridden, origins, concerns: concerns.value },
+        instances: Instances {
+            snapshot,
+            registered,
+            overridden,
+            origins,
+            concerns: concerns.value,
+            address: request.address,
+        },
         missing_members: missing_members(concerns.missing),
     };
-    long_reply::json(call, state.instances.snapshot.instances.len(), reply::enveloped(state)).await
+    long_reply::json(call, state.instances.selected().count(), reply::enveloped(state)).await
 }
 
 /// Renders the check of every service cluster that has instances or stored settings.

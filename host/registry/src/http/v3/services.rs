@@ -34,9 +34,11 @@ async fn list(call: &Call<'_>) -> HttpResult {
     let request: ListServiceSummaries = call.parse()?;
     let Aggregated { value, missing } = survey::services(call, survey::AsOf::Now).await?;
     let checks = if request.checks { Some(checks(call, &value.summaries).await) } else { None };
-    let list =
-        ServiceSummaries { services: value.summaries, checks, missing_members: missing_members(missing) };
-    long_reply::json(call, list.services.len(), reply::enveloped(list)).await
+    let mut services = value.summaries;
+    services.retain(|one| !request.omit_services && (!request.falling_back || one.destination.is_some()));
+    let items = services.len() + checks.as_ref().map_or(0, Vec::len);
+    let list = ServiceSummaries { services, checks, missing_members: missing_members(missing) };
+    long_reply::json(call, items, reply::enveloped(list)).await
 }
 
 async fn checks(call: &Call<'_>, services: &[ServiceSummary]) -> Vec<ServiceCheck> {

@@ -1,5 +1,7 @@
 //! HTTP request pipeline: routing, checks, authorization and handler dispatch.
 
+mod batch;
+
 use super::auditor::Auditor;
 use super::body::ContentType;
 use super::body_reader::BodyReader;
@@ -455,11 +457,24 @@ impl HttpFrontend {
             None => Box::pin(self.authorize(routed, (&params, body))).await?,
         };
         let request = self.build_request(routed, (params, body, input.file), principal);
-        self.check(&request)?;
-        let outcome = match route.handler.run(&request) {
+        let outcome = if route.handler.is_batch() {
+            Box::pin(self.run_batch(&request)).await.map(HandlerOutput::Ready)
+        } else {
+            self.invoke(route, &request).await
+        };
+        match kind.non_form_type() {
+            Some(kind) if !body.is_empty() => outcome.map_err(|error| error.with_body_hint(kind)),
+            _ => outcome,
+        }
+    }
+
+    /// Runs the filters and the handler of an authorized request.
+    async fn invoke(&self, route: &Route, request: &HttpRequest<'_>) -> Result<HandlerOutput, ApiError> {
+        self.check(request)?;
+        let outcome = match route.handler.run(request) {
             Invocation::Done(outcome) => outcome.map(HandlerOutput::Ready),
             Invocation::Async(future) => {
-                let future = self.audited(route, &request, future);
+                let future = self.audited(route, request, future);
                 let limits = &self.settings.limits;
                 let time_limit =
                     if request.file.is_some() { limits.upload_timeout } else { limits.request_timeout };
@@ -470,11 +485,7 @@ impl HttpFrontend {
             }
             Invocation::LongPoll(long_poll) => long_poll.map(HandlerOutput::LongPoll),
         };
-        let outcome = outcome.inspect_err(|error| self.observe(&request, error));
-        match kind.non_form_type() {
-            Some(kind) if !body.is_empty() => outcome.map_err(|error| error.with_body_hint(kind)),
-            _ => outcome,
-        }
+        outcome.inspect_err(|error| self.observe(request, error))
     }
 }
 
