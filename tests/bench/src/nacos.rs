@@ -73,7 +73,7 @@ impl Nacos {
         })
         .await
         .with_context(|| format!("cannot start {NAME}: {}", fs::read_to_string(&log).unwrap_or_default()))?;
-        Ok(Server { name: NAME, process, http, grpc })
+        Ok(Server { name: NAME, process, http, grpc, dns: None })
     }
 
     fn command(&self, cores: Cores, home: &Path) -> Command {

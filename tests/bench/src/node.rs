@@ -49,9 +49,14 @@ impl Nodes {
         file.map(Some).with_context(|| format!("cannot write {}", path.display()))
     }
 
+    /// Returns a command for the binary, on the servers' core.
+    pub(crate) fn command(&self) -> Command {
+        self.cores.command(&self.binary)
+    }
+
     /// Runs a command of the CLI against `node`.
     pub(crate) fn run_cli(&self, node: &Server, arguments: &[&str]) -> anyhow::Result<()> {
-        let mut command = self.cores.command(&self.binary);
+        let mut command = self.command();
         output(command.args(arguments).env("MUSTER_SERVER", format!("http://{}/nacos", node.http))).map(drop)
     }
 
@@ -76,7 +81,7 @@ max-connections-per-client = 50000
 {settings}"#
         );
         std::fs::write(&file, text)?;
-        let mut command = self.cores.command(&self.binary);
+        let mut command = self.command();
         command.arg("serve").arg("--config").arg(file).env("MUSTER_LOG", "error");
         command.env("MUSTER_PLUGINS__CACHE_DIR", self.plugin_cache.path().join("compiled"));
         if let Some(log) = self.log_file(&format!("node-{port}"))? {

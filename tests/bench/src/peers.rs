@@ -112,7 +112,7 @@ impl Peers {
         })
         .await
         .context("cannot start r-nacos")?;
-        Ok(Server { name: "r-nacos", process, http, grpc })
+        Ok(Server { name: "r-nacos", process, http, grpc, dns: None })
     }
 
     /// Starts `count` members of etcd, if given. They have the default settings, so they sync their logs before they
@@ -139,7 +139,7 @@ impl Peers {
                 format!("--initial-cluster={}", list.join(",")),
             ]);
             let process = Process::spawn(command.args(["--logger=zap", "--log-level=error"]))?;
-            members.push(Server { name: "etcd", process, http: client, grpc: client });
+            members.push(Server { name: "etcd", process, http: client, grpc: client, dns: None });
         }
         for member in &mut members {
             eventually("the first read", async || {
@@ -187,7 +187,7 @@ impl Peers {
         })
         .await
         .context("cannot start Consul")?;
-        Ok(Some(Server { name: CONSUL, process, http, grpc: http }))
+        Ok(Some(Server { name: CONSUL, process, http, grpc: http, dns: None }))
     }
 }
 

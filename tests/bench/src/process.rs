@@ -1,7 +1,9 @@
 //! Child processes and their resource usage.
 
 use anyhow::Context;
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
+use rustix::process::{
+    Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, kill_process, setrlimit, waitid,
+};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -9,7 +11,7 @@ use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -65,6 +67,15 @@ impl Process {
         Ok(())
     }
 
+    /// Waits for the end of the process, and returns its status and its CPU time.
+    pub(crate) fn finish(mut self) -> anyhow::Result<(ExitStatus, Duration)> {
+        waitid(WaitId::Pid(Pid::from_child(&self.0)), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)?;
+        // Only the first thread still has its exact time.
+        let exact = Duration::from_nanos(CpuTime::now(self.id())?.threads.values().sum());
+        let cpu = exact.max(self.cpu_time()?);
+        Ok((self.0.wait()?, cpu))
+    }
+
     /// Returns the CPU time since the start, including that of threads that have exited, in clock ticks' precision.
     pub(crate) fn cpu_time(&self) -> anyhow::Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
@@ -110,6 +121,7 @@ pub(crate) struct Server {
     pub(crate) http: SocketAddr,
     /// The same as `http` for a server with one port.
     pub(crate) grpc: SocketAddr,
+    pub(crate) dns: Option<SocketAddr>,
 }
 
 impl Server {
@@ -124,7 +136,7 @@ impl Server {
         let field = |key| ready.split_whitespace().find_map(|word| word.strip_prefix(key));
         let http = field("http=").with_context(|| format!("no address in {ready:?}"))?.parse()?;
         let grpc = field("grpc=").map_or(Ok(http), str::parse)?;
-        Ok(Self { name, process, http, grpc })
+        Ok(Self { name, process, http, grpc, dns: field("dns=").map(str::parse).transpose()? })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The benchmarks, one per file.
 
 mod checks;
+mod commands;
 mod company;
 mod consul;
 mod guest;
@@ -60,6 +61,8 @@ pub(crate) enum Benchmark {
     Sick,
     /// Lists and searches at ten times the usual size
     Lists,
+    /// Commands, pages and lists for a company, and for ten times as much
+    Commands,
 }
 
 impl Benchmark {
@@ -86,7 +89,8 @@ impl Benchmark {
             | Self::Targets
             | Self::Throttled
             | Self::Sick
-            | Self::Lists => &[],
+            | Self::Lists
+            | Self::Commands => &[],
         }
     }
 
@@ -101,6 +105,7 @@ impl Benchmark {
                 | Self::Sites
                 | Self::Throttled
                 | Self::Sick
+                | Self::Commands
         )
     }
 
@@ -134,6 +139,7 @@ impl Benchmark {
                 Runtime::new()?.block_on(sick::run(context, &options.cases(), options.outage.instances))
             }
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
+            Self::Commands => Runtime::new()?.block_on(commands::run(context, &options.commands)),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The options that only some benchmarks use.
 
 use super::Benchmark;
+use super::commands::CommandOptions;
 use super::company::{self, CompanyOptions};
 use super::outage::{self, OutageOptions};
 use super::sick;
@@ -16,6 +17,8 @@ pub(crate) struct Options {
     pub(super) company: CompanyOptions,
     #[command(flatten)]
     pub(super) outage: OutageOptions,
+    #[command(flatten)]
+    pub(super) commands: CommandOptions,
 }
 
 impl Options {
@@ -47,6 +50,10 @@ impl Options {
         anyhow::ensure!(
             runs(Benchmark::Company) || self.company == CompanyOptions::default(),
             "--step and --no-gzip need --only company"
+        );
+        anyhow::ensure!(
+            runs(Benchmark::Commands) || self.commands == CommandOptions::default(),
+            "--seed and --services need --only commands"
         );
         let has_outage = runs(Benchmark::Outage) || runs(Benchmark::Nacos) && has_nacos;
         anyhow::ensure!(
