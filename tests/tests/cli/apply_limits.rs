@@ -63,9 +63,9 @@ fn what_the_node_would_refuse_midway_is_refused_first() {
     write(&node, &(first + &with_check("NONE")));
     prints(&node, 0, "apply services.toml", "6 changes made");
     assert_refused(&node, 1, &with_check("TCP"), "health.targets");
-    // A removal makes room for the changes after it.
+    // Removals come last, so they make no room.
     assert_refused(&node, 1, &(service("a") + &with_check("NONE") + &second), "max-persistent-instances");
-    prints(&node, 0, "apply services.toml --prune", "create instance 127.0.0.5:2 of b");
+    prints(&node, 1, "apply services.toml --prune", "nothing was changed");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod apply_limits;
 mod approval;
 mod bindings;
+mod bulk;
 mod check_headers;
 mod check_options;
 mod check_sources;

@@ -77,6 +77,19 @@ fn o016_o017_paths_select_all_instances_a_namespace_or_a_service() {
 }
 
 #[test]
+fn a_large_list_of_targets_is_compressed_on_request() {
+    let node = Node::start();
+    (1..=2_001).for_each(|port| register(&node, &format!("serviceName=web&ip=127.0.0.1&port={port}")));
+    let request = muster_tests::Request::new("GET", "/nacos/prometheus");
+    let plain = node.send(&request).json();
+    let compressed = node.send(&request.header("Accept-Encoding", "gzip"));
+    assert_eq!(compressed.header("content-encoding"), Some("gzip"));
+    let inflated: Value =
+        serde_json::from_reader(flate2::read::GzDecoder::new(&compressed.file[..])).unwrap();
+    assert!(inflated == plain && plain[2_000].is_object());
+}
+
+#[test]
 fn a_service_is_down_once_it_has_lost_all_its_instances() {
     let node = Node::start();
     let provider = Grpc::connect(node.grpc()).set_up(SETUP);

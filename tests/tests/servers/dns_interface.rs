@@ -61,6 +61,17 @@ const NO_DATA: [&str; 3] =
     ["status: NOERROR", "ANSWER: 0, AUTHORITY: 1", "5 IN SOA nacos. hostmaster.nacos. 1 3600 600 86400 5"];
 
 #[test]
+fn the_answer_for_a_large_service_follows_each_change() {
+    let node = Node::with(config());
+    let dns = NameServer::of(&node);
+    (1..=100).for_each(|host| register(&node, "large", &format!("127.0.1.{host}"), "port=80"));
+    assert_eq!(dns.answers("+tcp large.nacos").len(), 100);
+    register(&node, "large", "127.0.1.7", "port=80&enabled=false");
+    let answers = dns.answers("+tcp large.nacos");
+    assert!(answers.len() == 99 && !answers.contains(&"127.0.1.7".into()), "{answers:?}");
+}
+
+#[test]
 fn dig_resolves_healthy_instances() {
     let node = Node::with(config());
     let dns = NameServer::of(&node);

@@ -138,3 +138,11 @@ fn host_names_become_addresses_and_unknown_ones_deny_nothing() {
         assert_eq!((packet.rcode(), packet.answers.len()), (code, count), "{hosts:?}");
     }
 }
+
+#[test]
+fn truncated_addresses_are_drawn_from_all_instances() {
+    let instances = many(200);
+    let last_addresses = (0..400).map(|seed| ask(&instances, A, Transport::Udp, None, seed).last().copied());
+    let distinct: BTreeSet<_> = last_addresses.collect();
+    assert!(distinct.len() > 150, "{}", distinct.len());
+}
