@@ -23,6 +23,7 @@ fn lists_follow_the_data_through_random_failovers() {
     });
 }
 
+#[expect(clippy::print_stdout, reason = "names the case that fails")]
 fn for_each_check(kinds: &[Ids], case: impl Fn(&mut World)) {
     for (ids, is_for_readers) in kinds.iter().flat_map(|ids| [(*ids, false), (*ids, true)]) {
         println!("{ids:?}, for readers: {is_for_readers}");

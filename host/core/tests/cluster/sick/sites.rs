@@ -116,9 +116,10 @@ impl Sites {
         let Self { west, east, readers, link } = self;
         west.step();
         east.step();
-        for node in 0..3 {
-            readers[0][node].run((west, node), east, *link);
-            readers[1][node].run((east, node), west, *link);
+        let [in_west, in_east] = readers;
+        for (node, (western, eastern)) in in_west.iter_mut().zip(in_east).enumerate() {
+            western.run((west, node), east, *link);
+            eastern.run((east, node), west, *link);
         }
     }
 
