@@ -158,8 +158,8 @@ TOML
         tail -20 "$work/log" >&2
         die "building std failed"
     }
-    out=$work/target/$target/release/deps
-    for o in "$out"/*.rlib; do
+    out=$work/target/$target/release/build
+    for o in "$out"/*/*/out/*.rlib; do
         case ${o##*/} in libseed-*) ;; *) cp "$o" "$stage/lib/" ;; esac
     done
     compgen -G "$stage/lib/libstd-*.rlib" >/dev/null || die "the build left no libstd rlib"

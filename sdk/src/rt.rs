@@ -10,8 +10,32 @@ use std::ptr::{self, NonNull};
 /// On wasm32-wasip2 the C library exports it.
 pub fn maybe_link_cabi_realloc() {}
 
+/// Declares a function of the host. Native builds, such as those of unit tests, have no host to call.
+macro_rules! extern_wasm {
+    (
+        #[$module:meta]
+        unsafe extern "C" {
+            #[$link_name:meta]
+            fn $name:ident($($argument:ident: $type:ty),* $(,)?) $(-> $result:ty)?;
+        }
+    ) => {
+        #[cfg(target_family = "wasm")]
+        #[$module]
+        unsafe extern "C" {
+            #[$link_name]
+            fn $name($($argument: $type),*) $(-> $result)?;
+        }
+
+        #[cfg(not(target_family = "wasm"))]
+        unsafe fn $name($(_: $type),*) $(-> $result)? {
+            unreachable!("only a component can call the host")
+        }
+    };
+}
+pub(crate) use extern_wasm;
+
 /// Runs the static constructors once, before the first export.
-#[cfg(target_arch = "wasm32")]
+#[cfg(target_family = "wasm")]
 pub fn run_ctors_once() {
     use std::sync::atomic::{AtomicBool, Ordering};
     static DONE: AtomicBool = AtomicBool::new(false);

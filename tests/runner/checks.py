@@ -9,7 +9,13 @@ from .programs import packages
 
 LINT = ROOT / "tests" / "lint"
 # Each plugin is a component of its own, so two of them may use different versions of a crate.
-PLUGIN_EXCEPTIONS = ("--allow=duplicate", "--allow=unmatched-skip", "--allow=unnecessary-skip", "--allow=license-not-encountered")
+PLUGIN_EXCEPTIONS = (
+    "--allow=duplicate",
+    "--allow=unmatched-skip",
+    "--allow=unmatched-skip-root",
+    "--allow=unnecessary-skip",
+    "--allow=license-not-encountered",
+)
 
 
 def rustfmt() -> None:

@@ -290,10 +290,9 @@ pub fn limit_file_size(id: u32, bytes: Option<u64>) {
 /// If the test binary is not in cargo's directory layout.
 pub fn build_dir() -> PathBuf {
     let current_exe = std::env::current_exe().expect("this program has a path");
-    let dir = current_exe.parent().expect("target/<profile>");
-    // Test binaries are in `deps`, other binaries directly in the build directory.
-    let dir = if dir.ends_with("deps") { dir.parent().expect("target/<profile>") } else { dir };
-    dir.to_path_buf()
+    // Test binaries are below `build`, other binaries directly in the build directory.
+    let inner = current_exe.ancestors().take(5).find(|dir| dir.ends_with("build")).unwrap_or(&current_exe);
+    inner.parent().expect("target/<profile>").to_path_buf()
 }
 
 /// Returns `target/tmp/muster`, which persists between runs.

@@ -104,7 +104,9 @@ fn modules(component: &[u8]) -> Vec<ModuleSections<'_>> {
     let mut current = ModuleSections::default();
     for payload in Parser::new(0).parse_all(component).map_while(Result::ok) {
         match payload {
-            Payload::CodeSectionStart { range, .. } => current.code = range,
+            Payload::CodeSectionStart { unchecked_range: range, .. } => {
+                current.code = range.start as usize..range.end as usize;
+            }
             Payload::CustomSection(section) => {
                 current.custom.insert(section.name(), section.data());
             }

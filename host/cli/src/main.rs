@@ -14,8 +14,5 @@ fn main() -> ExitCode {
 /// Returns memory that has been unused for a second to the system. mimalloc only does this while allocating,
 /// so an idle node would keep its peak usage.
 fn release_memory() {
-    #[expect(unsafe_code, reason = "mi_collect has no documented preconditions")]
-    unsafe {
-        libmimalloc_sys::mi_collect(false);
-    }
+    mimalloc::collect(false);
 }

@@ -4,7 +4,6 @@ use muster_base::escape;
 use muster_base::secret::env_var;
 use muster_base::status::NodeStatus;
 use rustix::time::{ClockId, clock_gettime};
-use std::convert::Infallible;
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
@@ -41,7 +40,7 @@ impl Notifier {
     }
 
     /// Keeps a start from timing out while the node loads its data or catches up with other members.
-    pub(super) async fn extend_start_timeout(&self) -> Infallible {
+    pub(super) async fn extend_start_timeout(&self) -> ! {
         loop {
             self.send(&format!("STATUS=starting\nEXTEND_TIMEOUT_USEC={}", START_EXTENSION.as_micros()));
             sleep(STATUS_INTERVAL).await;
@@ -53,9 +52,9 @@ impl Notifier {
         self.send(&format!("READY=1\nSTATUS={}", describe(status)));
     }
 
-    pub(super) async fn report_status(&self, status: &NodeStatus) -> Infallible {
+    pub(super) async fn report_status(&self, status: &NodeStatus) -> ! {
         if self.socket.is_none() {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         let mut reported = String::new();
         loop {
@@ -69,8 +68,8 @@ impl Notifier {
     }
 
     /// Pings the watchdog, each time after `is_alive` has returned true.
-    pub(super) async fn feed_watchdog(&self, is_alive: impl AsyncFn() -> bool) -> Infallible {
-        let Some(limit) = self.watchdog else { return std::future::pending().await };
+    pub(super) async fn feed_watchdog(&self, is_alive: impl AsyncFn() -> bool) -> ! {
+        let Some(limit) = self.watchdog else { std::future::pending().await };
         loop {
             if is_alive().await {
                 self.send("WATCHDOG=1");

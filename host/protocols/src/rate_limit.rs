@@ -38,7 +38,7 @@ impl RateLimiter {
             let until = until.max(now).saturating_add(interval);
             (until - now <= BURST_NANOS).then_some(until)
         };
-        let result = busy_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance);
+        let result = busy_until.try_update(Ordering::Relaxed, Ordering::Relaxed, advance);
         result.map(|_| ()).map_err(|_| AccessDenied::RateLimited(self.per_second))
     }
 }

@@ -297,7 +297,7 @@ fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>
 }
 
 fn expiry(certificate: &CertificateDer<'_>) -> Option<Millis> {
-    let validity = x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate.validity;
+    let validity = *x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate().validity();
     Some(Millis::from_secs(validity.not_after.to_unix_duration().as_secs()))
 }
 

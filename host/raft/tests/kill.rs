@@ -94,7 +94,7 @@ async fn write(path: PathBuf, seed: u64, from: Vec<u64>) -> anyhow::Result<()> {
     for (writer, from) in from.into_iter().enumerate() {
         let store = store.clone();
         tokio::spawn(async move {
-            for number in from.. {
+            for number in from..u64::MAX {
                 let line = match store.propose(command(seed, writer, number)).await {
                     Ok(_) => format!("{writer} {number}\n"),
                     Err(error) => format!("failed {error}\n"),

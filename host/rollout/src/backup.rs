@@ -152,7 +152,7 @@ impl PluginRestore {
             self.open = Some(open);
             return Ok(());
         }
-        let digest = format!("{:x}", open.digest.finalize());
+        let digest = hex::encode(open.digest.finalize());
         if open.offset > open.size || digest_from_name(name).is_some_and(|expected| expected != digest) {
             return Err(invalid("content does not match the digest in its name"));
         }

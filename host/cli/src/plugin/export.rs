@@ -26,7 +26,7 @@ pub(super) fn export(ExportArgs { out, plugin }: &ExportArgs) -> Result<u8, Fail
         return Err(Failure::usage("--out: must be a file whose name ends with .wasm"));
     }
     let package = runtime()?.block_on(download(plugin))?;
-    let manifest = Some(&*package.manifest).filter(|_| !package.is_self_contained());
+    let manifest = (!package.is_self_contained()).then_some(&*package.manifest);
     replace(&path.with_extension("sig"), package.signature.as_deref())?;
     replace(&path.with_extension("toml"), manifest)?;
     replace(&path, Some(&package.wasm))?;

@@ -289,7 +289,7 @@ proptest! {
         encrypted_key in "[a-zA-Z0-9=+/]{0,9}",
     ) {
         let items = contents.into_iter().map(|(data_id, text)| {
-            let yaml = |text: &str| Some(text.into()).filter(|_| !text.trim().is_empty());
+            let yaml = |text: &str| (!text.trim().is_empty()).then(|| text.into());
             let tags = (!tags.is_empty()).then(|| tags.iter().map(|tag| tag.as_str().into()).collect());
             let description = description.as_deref().and_then(yaml);
             let encrypted_key = encrypted_key.as_str().into();

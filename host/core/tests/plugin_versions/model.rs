@@ -407,7 +407,7 @@ impl Cluster {
             let is_available = quorum.contains(&(index as u64)) && quorum.iter().any(has_files);
             let state = &mut self.members[index].state;
             if is_available {
-                state.shareable.extend(Some(files.id()).filter(|_| !may_upload(state, &files)));
+                state.shareable.extend((!may_upload(state, &files)).then(|| files.id()));
                 state.stored.push(files);
             } else {
                 state.unavailable.insert(files);

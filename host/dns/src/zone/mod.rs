@@ -295,7 +295,7 @@ impl<'a> Response<'a> {
             self.has_bad_version = edns.version != 0;
             // The first byte of the TTL extends the response code: 1 is BADVERS.
             let ttl = u32::from(self.has_bad_version) << 24;
-            let opt = OPT { opt_codes: Vec::new(), udp_packet_size: OFFERED_UDP_SIZE, version: 0 };
+            let opt = OPT { opt_codes: Vec::new(), udp_packet_size: OFFERED_UDP_SIZE, version: 0, flags: 0 };
             let root = Name::new_with_labels(&[]);
             self.opt = Some(ResourceRecord::new(root, CLASS::IN, ttl, RData::OPT(opt)));
             self.size += 1 + RECORD_SIZE;

@@ -107,8 +107,8 @@ impl RunningDigest {
 
     /// Returns the [`CHECK`] or [`END`] line that covers everything so far.
     fn checkpoint_line(&self, prefix: &[u8]) -> Vec<u8> {
-        let digest = self.digest.clone().finalize();
-        let rest = format!("\"rows\":{},\"sha256\":\"{digest:x}\"}}\n", self.rows);
+        let digest = hex::encode(self.digest.clone().finalize());
+        let rest = format!("\"rows\":{},\"sha256\":\"{digest}\"}}\n", self.rows);
         [prefix, rest.as_bytes()].concat()
     }
 }

@@ -25,7 +25,7 @@ impl SpaceReservations {
     /// Reserves `bytes` if they fit into `available` together with the other reservations.
     pub(crate) fn reserve(&self, bytes: u64, available: u64) -> Option<SpaceReservation<'_>> {
         let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= available);
-        let reserved = self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add);
+        let reserved = self.reserved.try_update(Ordering::AcqRel, Ordering::Acquire, add);
         reserved.ok().map(|_| SpaceReservation { reservations: self, bytes })
     }
 }

@@ -6,7 +6,7 @@ use crate::schema::tables::{
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
 use muster_core::persist::{RowChange, RowFamily, RowKey};
-use redb::{AccessGuard, ReadTransaction, StorageError};
+use redb::{AccessGuard, ReadTransaction, ReadableTable, StorageError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
@@ -89,16 +89,16 @@ impl ChangeFeed {
         let instances = instances();
         let start = instances.start.as_slice();
         let end = instances.end.as_slice();
-        let before = rows.range::<&[u8]>(..start)?;
+        let before = rows.range(..start)?;
         // Reverse order makes insertion into a B-tree cheap, since nodes are searched from their start.
-        let instances = rows.range::<&[u8]>(start..end)?.rev();
+        let instances = rows.range(start..end)?.rev();
         let after = match &self.observer {
-            Some(_) => rows.range::<&[u8]>(end..naming_end())?,
-            None => rows.range::<&[u8]>(end..)?,
+            Some(_) => rows.range(end..naming_end())?,
+            None => rows.range(end..)?,
         };
         // Without an observer, `after` has these.
         let further = |keys: std::ops::Range<Vec<u8>>| {
-            let range = rows.range::<&[u8]>(keys.start.as_slice()..keys.end.as_slice());
+            let range = rows.range(keys.start.as_slice()..keys.end.as_slice());
             range.map(|range| range.filter(|_| self.observer.is_some()))
         };
         // Bindings come first, or the stored verdicts would seem to have no check.
@@ -114,7 +114,7 @@ impl ChangeFeed {
         db.read(|txn| {
             let rows = txn.open_table(ROWS)?;
             for range in observed_ranges() {
-                let rows = rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
+                let rows = rows.range(range.start.as_slice()..range.end.as_slice())?;
                 send_in_batches(rows, |batch| {
                     observer.changed(batch);
                     true
@@ -126,10 +126,10 @@ impl ChangeFeed {
 }
 
 /// Key and value.
-type Entry = Result<(AccessGuard<'static, &'static [u8]>, AccessGuard<'static, &'static [u8]>), StorageError>;
+type Entry<'a> = Result<(AccessGuard<'a, &'static [u8]>, AccessGuard<'a, &'static [u8]>), StorageError>;
 
-fn send_in_batches(
-    rows: impl Iterator<Item = Entry>,
+fn send_in_batches<'a>(
+    rows: impl Iterator<Item = Entry<'a>>,
     mut send_batch: impl FnMut(Vec<RowChange>) -> bool,
 ) -> Result<(), TxnError> {
     let mut batch = Vec::with_capacity(LOAD_BATCH_ROWS);

@@ -68,7 +68,7 @@ pub(crate) fn migrate_batch<K: Key + 'static>(
     let mut migrated = Vec::new();
     let mut bytes = 0;
     let mut last = None;
-    for entry in table.range::<K::SelfType<'_>>((start, Bound::Unbounded))? {
+    for entry in table.range((start, Bound::Unbounded))? {
         let (key, value) = entry?;
         let key = K::as_bytes(&key.value()).as_ref().to_vec();
         let value = value.value();

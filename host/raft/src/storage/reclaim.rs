@@ -50,7 +50,7 @@ impl Db {
     /// Compacts the file, blocking all reads and writes. Returns `false` if a backup or snapshot is reading
     /// it.
     pub(crate) fn compact(&self) -> Result<bool, DbError> {
-        self.with_exclusive(|database| match database.compact() {
+        self.with_exclusive(|database| match database.compact(redb::CompactionMode::Balanced) {
             Ok(_) => Ok(true),
             Err(CompactionError::TransactionInProgress) => Ok(false),
             Err(error) => Err(TxnError::from(error)),

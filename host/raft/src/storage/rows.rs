@@ -45,7 +45,7 @@ impl<'a> LatestRows<'a> {
 
     /// Returns the keys in `range`, each with whether its row exists.
     fn keys(&self, range: &Range<Vec<u8>>) -> Result<impl Iterator<Item = KeyPresence>, TxnError> {
-        let file = self.file.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
+        let file = self.file.range(range.start.as_slice()..range.end.as_slice())?;
         let file = file.map(|entry| {
             let (key, value) = entry?;
             payload(key.value(), value.value())?;
@@ -232,10 +232,10 @@ impl Rows for StagedRows<'_> {
 /// Returns the highest command level that the rows show evidence of.
 pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let rows = txn.open_table(ROWS)?;
-    let newest = rows.range::<&[u8]>(newest_keys().start.as_slice()..)?.next().transpose()?;
+    let newest = rows.range(newest_keys().start.as_slice()..)?.next().transpose()?;
     // The previous release would ignore the mark of a drain.
     let Range { start, end } = overlays();
-    for entry in rows.range::<&[u8]>(start.as_slice()..end.as_slice())? {
+    for entry in rows.range(start.as_slice()..end.as_slice())? {
         let (key, value) = entry?;
         let row = read_change(key.value(), value.value())?.row;
         if matches!(row, Some(Row::Overlay(overlay)) if overlay.drain.is_some()) {

@@ -29,7 +29,7 @@ impl Db {
             let used = stats.allocated_pages() * stats.page_size() as u64;
             if used < before / MIN_BLOAT_FACTOR {
                 tracing::info!(bytes = before, used, "compacting the data file");
-                database.compact()?;
+                database.compact(redb::CompactionMode::Balanced)?;
             }
             Ok(())
         })?;
@@ -44,7 +44,7 @@ mod tests {
     use crate::schema::records::AppliedRecord;
     use crate::schema::tables::ROWS;
     use crate::storage::db::put_meta;
-    use redb::Durability;
+    use redb::{Durability, ReadableTable};
 
     #[test]
     fn mostly_empty_file_is_compacted_and_keeps_its_rows() {

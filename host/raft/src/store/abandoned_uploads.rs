@@ -8,7 +8,7 @@ use crate::storage::db::{Db, DbError, TxnError, blocking};
 use crate::storage::rows::read_change;
 use crate::store::{RaftRole, Store, StoreInner};
 use muster_core::persist::{Command, Row, RowChange, RowKey, UploadOp};
-use redb::ReadTransaction;
+use redb::{ReadTransaction, ReadableTable};
 use std::sync::Weak;
 use tokio::time::sleep;
 
@@ -60,7 +60,7 @@ fn rows_from(
     matches: fn(&RowKey) -> bool,
 ) -> Result<Vec<UnfinishedUpload>, TxnError> {
     let mut found = Vec::new();
-    for entry in txn.open_table(ROWS)?.range::<&[u8]>(row_key(first).as_slice()..)? {
+    for entry in txn.open_table(ROWS)?.range(row_key(first).as_slice()..)? {
         let (key, value) = entry?;
         if !parse_row_key(key.value()).is_some_and(|key| matches(&key)) {
             break;

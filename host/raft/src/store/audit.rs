@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use muster_core::audit::{AuditActor, AuditEntry, AuditLogKind, HEALTH_CHECK_ACTOR, ResourceChange};
 use muster_core::persist::{AuditedCommand, Command, Row, RowChange, RowKey, describe};
+use redb::ReadableTable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -170,7 +171,7 @@ impl Store {
                 let rows = txn.open_table(ROWS)?;
                 let range = range.start.as_slice()..range.end.as_slice();
                 let mut found = Vec::new();
-                for entry in rows.range::<&[u8]>(range)?.rev().take(limit) {
+                for entry in rows.range(range)?.rev().take(limit) {
                     let (key, value) = entry?;
                     let RowChange { key, row } = read_change(key.value(), value.value())?;
                     if let (

@@ -8,7 +8,7 @@ use crate::store::Store;
 use futures_util::future::BoxFuture;
 use muster_core::config::{ConfigKey, HistoryOp, HistoryRecord};
 use muster_core::persist::{Row, RowChange, RowKey};
-use redb::ReadTransaction;
+use redb::{ReadTransaction, ReadableTable};
 use std::collections::BTreeMap;
 
 /// Records of deletions.
@@ -52,7 +52,7 @@ fn deletions(
     let mut range = namespace_history_range(namespace);
     let mut found = Deletions::default();
     loop {
-        let last = rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.next_back();
+        let last = rows.range(range.start.as_slice()..range.end.as_slice())?.next_back();
         let Some((raw_key, value)) = last.transpose()? else { return Ok(found) };
         let RowChange { key, row } = read_change(raw_key.value(), value.value())?;
         let (RowKey::History(config, number), Some(Row::History(record))) = (&key, row) else {

@@ -9,7 +9,7 @@ use crate::store::Store;
 use futures_util::future::BoxFuture;
 use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowChange, RowKey, Rows};
-use redb::ReadTransaction;
+use redb::{ReadTransaction, ReadableTable};
 
 type NumberedRecords = Vec<(u64, ConfigKey, HistoryRecord)>;
 
@@ -28,7 +28,7 @@ impl Store {
             db.read(|txn| {
                 let rows = txn.open_table(ROWS)?;
                 for range in [namespace_history_range(None), history_index_range(0)] {
-                    for entry in rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())? {
+                    for entry in rows.range(range.start.as_slice()..range.end.as_slice())? {
                         let (key, value) = entry?;
                         let RowChange { key, row } = read_change(key.value(), value.value())?;
                         match (key, row) {
@@ -67,7 +67,7 @@ fn newest_history(txn: &ReadTransaction, first: u64, limit: usize) -> Result<Num
     let table = txn.open_table(ROWS)?;
     let range = history_index_range(first);
     let mut records = Vec::new();
-    for entry in table.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev().take(limit) {
+    for entry in table.range(range.start.as_slice()..range.end.as_slice())?.rev().take(limit) {
         let (key, value) = entry?;
         let RowChange { key, row } = read_change(key.value(), value.value())?;
         records.push(match (&key, row) {

@@ -9,7 +9,7 @@ use crate::store::Store;
 use futures_util::future::BoxFuture;
 use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowChange, RowKey, Rows};
-use redb::ReadTransaction;
+use redb::{ReadTransaction, ReadableTable};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ impl Store {
 fn has_user_data(txn: &ReadTransaction) -> Result<bool, TxnError> {
     let table = txn.open_table(ROWS)?;
     for (range, initial_rows) in user_data_ranges() {
-        let mut rows = table.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
+        let mut rows = table.range(range.start.as_slice()..range.end.as_slice())?;
         if rows.nth(initial_rows).transpose()?.is_some() {
             return Ok(true);
         }
@@ -132,9 +132,7 @@ type HistorySizes = Vec<(u64, ConfigKey, u64)>;
 fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<HistorySizes, TxnError> {
     let range = history_index_range(from);
     let mut sizes = Vec::new();
-    for entry in
-        txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.take(count)
-    {
+    for entry in txn.open_table(ROWS)?.range(range.start.as_slice()..range.end.as_slice())?.take(count) {
         let (key, value) = entry?;
         let RowChange { key, row } = read_change(key.value(), value.value())?;
         sizes.push(match (&key, row) {
@@ -189,7 +187,7 @@ fn page(txn: &ReadTransaction, config: &ConfigKey, positions: Range<usize>) -> R
         add(None, config.appended)?;
     }
     let range = history_range(config);
-    for entry in txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
+    for entry in txn.open_table(ROWS)?.range(range.start.as_slice()..range.end.as_slice())?.rev() {
         let (key, value) = entry?;
         let RowChange { key, row } = read_change(key.value(), value.value())?;
         let (RowKey::History(_, number), Some(Row::History(mut record))) = (&key, row) else {

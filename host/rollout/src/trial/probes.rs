@@ -91,7 +91,7 @@ impl VersionTrial {
         (has_agreed || self.is_accepted())
             && self
                 .missing_runs
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |runs| runs.checked_sub(1))
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, |runs| runs.checked_sub(1))
                 .is_ok()
     }
 }

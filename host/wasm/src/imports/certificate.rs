@@ -57,18 +57,17 @@ fn describe(der: &[u8], now: Duration) -> Certificate {
         sha256: hex::encode(Sha256::digest(der)),
         der: der.to_vec(),
     };
-    let Ok(x509_cert::Certificate { tbs_certificate: parsed, .. }) = x509_cert::Certificate::from_der(der)
-    else {
-        return unparsed;
-    };
-    let [not_before, not_after] = [parsed.validity.not_before, parsed.validity.not_after]
+    let Ok(certificate) = x509_cert::Certificate::from_der(der) else { return unparsed };
+    let parsed = certificate.tbs_certificate();
+    let [not_before, not_after] = [parsed.validity().not_before, parsed.validity().not_after]
         .map(|time| time.to_unix_duration().as_secs_f64());
-    let names = parsed.get::<SubjectAltName>().ok().flatten().map(|(_, names)| names.0).unwrap_or_default();
+    let names =
+        parsed.get_extension::<SubjectAltName>().ok().flatten().map(|(_, names)| names.0).unwrap_or_default();
     #[allow(clippy::cast_possible_truncation, reason = "years have four digits")]
     let days_left = ((not_after - now.as_secs_f64()) / DAY_SECONDS).floor() as i32;
     Certificate {
-        subject: distinguished_name(&parsed.subject),
-        issuer: distinguished_name(&parsed.issuer),
+        subject: distinguished_name(parsed.subject()),
+        issuer: distinguished_name(parsed.issuer()),
         names: names.iter().filter_map(host_name).collect(),
         not_before_ms: not_before * 1000.0,
         not_after_ms: not_after * 1000.0,

@@ -45,8 +45,8 @@ impl HostResolveAddressStream for GuestState {
         HostResolveAddressStream::subscribe(&mut WasiSocketsView::sockets(self), stream)
     }
 
-    fn drop(&mut self, stream: Resource<ResolveAddressStream>) -> wasmtime::Result<()> {
-        HostResolveAddressStream::drop(&mut WasiSocketsView::sockets(self), stream)
+    async fn drop(&mut self, stream: Resource<ResolveAddressStream>) -> wasmtime::Result<()> {
+        HostResolveAddressStream::drop(&mut WasiSocketsView::sockets(self), stream).await
     }
 }
 

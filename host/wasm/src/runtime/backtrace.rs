@@ -65,7 +65,7 @@ pub(super) fn without_oversized_names(wasm: &[u8]) -> Cow<'_, [u8]> {
             && let KnownCustom::Name(names) = section.as_known()
             && names.map_while(Result::ok).any(is_oversized)
         {
-            result.to_mut()[section.data_offset() - 1] = b'_';
+            result.to_mut()[section.data_offset() as usize - 1] = b'_';
         }
     }
     result

@@ -83,7 +83,7 @@ pub fn custom_section(wasm: &[u8], name: &str) -> Result<Option<Range<usize>>, L
         if let Payload::CustomSection(section) = payload
             && section.name() == name
         {
-            found = Some(section.data_offset()..section.range().end);
+            found = Some(section.data_offset() as usize..section.range().end as usize);
         }
         Ok(())
     });
@@ -149,7 +149,7 @@ fn for_each_section(
         match &payload {
             Payload::ModuleSection { unchecked_range: range, .. }
             | Payload::ComponentSection { unchecked_range: range, .. } => {
-                rest = rest.get(range.len()..).ok_or("it is truncated")?;
+                rest = rest.get((range.end - range.start) as usize..).ok_or("it is truncated")?;
             }
             Payload::End(_) => break,
             _ => {}

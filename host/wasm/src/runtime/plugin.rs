@@ -76,9 +76,7 @@ impl IdleSlots {
     }
 
     fn try_acquire(&self) -> bool {
-        self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1))
-            .is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1)).is_ok()
     }
 
     fn release(&self, slots: usize) {

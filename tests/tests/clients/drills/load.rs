@@ -170,7 +170,7 @@ impl DrillLoad {
         let remaining = AtomicUsize::new(count);
         let take = || {
             remaining
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1))
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1))
                 .is_ok()
         };
         let clock = Stopwatch::start();

@@ -220,7 +220,7 @@ impl HttpFrontend {
     /// Names the full path of a route that was requested without the context path, as Nacos 3 serves its
     /// console. The route is not served there, because proxies guard only the full path.
     fn missing_context_path(&self, head: &Parts) -> Option<HttpResponse> {
-        let path = Some(head.uri.path()).filter(|_| self.route_path(head).is_none())?;
+        let path = self.route_path(head).is_none().then(|| head.uri.path())?;
         let format = match self.router.find(&head.method, path) {
             RouteMatch::Route(route) => route.family.error_format,
             RouteMatch::WrongMethod(family) => family.error_format,

@@ -5,7 +5,7 @@ use crate::schema::tables::{ROWS, meta, sequential_tag};
 use crate::storage::checksum;
 use crate::storage::rows::{self, FileRows, LatestRows};
 use crate::storage::write_back::{AppliedRows, ApplyGuard, RowLayer};
-use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
+use redb::{CursorError, Durability, ReadableDatabase, ReadableTable, WriteTransaction};
 use std::ops::Bound;
 
 impl Db {
@@ -29,7 +29,8 @@ impl Db {
         let txn = self.with_database(|database| Ok(database.begin_read()?))?;
         drop(dirty);
         let read = || {
-            let stored = txn.open_table(ROWS)?.get(key)?;
+            let table = txn.open_table(ROWS)?;
+            let stored = table.get(key)?;
             stored.map(|stored| rows::payload(key, stored.value()).map(<[u8]>::to_vec)).transpose()
         };
         read().map_err(|error| self.annotate(error))

@@ -17,7 +17,7 @@ pub fn fsyncs() -> u64 {
     FSYNCS.load(Ordering::Relaxed)
 }
 
-fn count_failure(_: &io::Error) {
+fn count_failure(_: &BackendError) {
     FailureKind::DiskWrite.record();
 }
 
@@ -38,7 +38,7 @@ impl DataFile {
     pub(crate) fn open(path: &Path, on_corruption: OnCorruption) -> Result<Self, DatabaseError> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         Ok(Self {
-            file: FileBackend::new(file)?,
+            file: FileBackend::new(file),
             checksums: PageChecksums::default(),
             on_corruption,
             #[cfg(test)]
@@ -56,32 +56,32 @@ impl fmt::Debug for DataFile {
 type LockResult = Result<bool, BackendError>;
 
 impl StorageBackend for DataFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)?;
         self.checksums.verify(offset, out).map_err(|page| {
             let reason = format!("the page at byte {page} does not match its checksum");
             (self.on_corruption)(&reason);
-            io::Error::new(io::ErrorKind::InvalidData, reason)
+            io::Error::new(io::ErrorKind::InvalidData, reason).into()
         })
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.checksums.truncate(len);
         self.file.set_len(len).inspect_err(count_failure)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
         #[cfg(test)]
         super::simulated_disk::SimulatedDisk::sync(&self.path);
         self.file.sync_data().inspect_err(count_failure)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let written = self.file.write(offset, data).inspect_err(count_failure);
         match written {
             Ok(()) => self.checksums.record_write(offset, data),
@@ -91,7 +91,7 @@ impl StorageBackend for DataFile {
         written
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 

@@ -93,20 +93,20 @@ mod tests {
     }
 
     impl StorageBackend for CrashingFile {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             self.file.len()
         }
-        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
             self.file.read(offset, out)
         }
-        fn set_len(&self, len: u64) -> io::Result<()> {
+        fn set_len(&self, len: u64) -> Result<(), BackendError> {
             self.count_write()?;
             self.file.set_len(len)
         }
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             self.file.sync_data()
         }
-        fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
             self.count_write()?;
             self.file.write(offset, data)
         }
@@ -118,8 +118,7 @@ mod tests {
     /// Creates a database, crashing after `changes` writes. Returns whether it completed.
     fn create_until_crash(path: &Path, changes: u32) -> bool {
         let file = File::options().read(true).write(true).create_new(true).open(path).unwrap();
-        let file =
-            CrashingFile { file: FileBackend::new(file).unwrap(), remaining_writes: AtomicU32::new(changes) };
+        let file = CrashingFile { file: FileBackend::new(file), remaining_writes: AtomicU32::new(changes) };
         Database::builder().create_with_backend(file).is_ok()
     }
 

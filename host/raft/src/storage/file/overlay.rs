@@ -3,7 +3,7 @@
 use super::{PAGE, page_spans};
 use crate::error::OpenError;
 use parking_lot::{Mutex, MutexGuard};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -59,14 +59,14 @@ impl OverlayFile {
 }
 
 impl StorageBackend for OverlayFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.state().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let state = self.state();
         if offset.checked_add(out.len() as u64).is_none_or(|end| end > state.len) {
-            return Err(ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(ErrorKind::UnexpectedEof).into());
         }
         self.read_base(state.base_len, offset, out)?;
         for (page, page_offset, at, length) in page_spans(offset, out.len()) {
@@ -77,7 +77,7 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut state = self.state();
         state.base_len = state.base_len.min(len);
         state.changed.split_off(&len.div_ceil(PAGE as u64));
@@ -89,19 +89,17 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.state();
         for (page, page_offset, at, length) in page_spans(offset, data.len()) {
             if !state.changed.contains_key(&page) {
                 if state.changed.len() >= MAX_CHANGED_PAGES {
-                    return Err(io::Error::new(
-                        ErrorKind::OutOfMemory,
-                        "too many changed pages to hold in memory",
-                    ));
+                    let reason = "too many changed pages to hold in memory";
+                    return Err(io::Error::new(ErrorKind::OutOfMemory, reason).into());
                 }
                 let mut bytes = vec![0; PAGE].into_boxed_slice();
                 self.read_base(state.base_len, page * PAGE as u64, &mut bytes)?;

@@ -40,7 +40,7 @@ impl Validity {
     pub(super) fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
         let millis = |time: x509_cert::time::Time| Millis::from_secs(time.to_unix_duration().as_secs());
         let parsed = chain.iter().filter_map(|der| x509_cert::Certificate::from_der(der).ok());
-        let periods: Vec<_> = parsed.map(|certificate| certificate.tbs_certificate.validity).collect();
+        let periods: Vec<_> = parsed.map(|certificate| *certificate.tbs_certificate().validity()).collect();
         Some(Self {
             not_before: periods.iter().map(|period| millis(period.not_before)).max()?,
             not_after: periods.iter().map(|period| millis(period.not_after)).min()?,
