@@ -19,6 +19,9 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - id: list
         run: |
           suites=$(tests/run --list default extended | jq --raw-input . | jq --slurp --compact-output .)

@@ -159,7 +159,7 @@ pub(super) const GO: LanguageTemplate = LanguageTemplate {
 pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
     title: "JavaScript",
     id: "javascript",
-    prerequisites: "Node.js 18 or later with npm",
+    prerequisites: "Node.js 26 or later with npm",
     build: files!(
         "examples/probes/javascript": "build",
         "last_words.js",
@@ -184,7 +184,7 @@ pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
 pub(super) const PYTHON: LanguageTemplate = LanguageTemplate {
     title: "Python",
     id: "python",
-    prerequisites: "Python 3.10 or later with venv",
+    prerequisites: "Python 3.15 or later with venv",
     build: files!("examples/probes/python": "build", "last_words.py", "requirements.txt"),
     readme: include_str!("../../../examples/probes/python/README.md"),
     uses_tool: false,

@@ -1,6 +1,6 @@
 module muster/tests/clients/go-grpc
 
-go 1.21
+go 1.27
 
 require github.com/nacos-group/nacos-sdk-go/v2 v2.3.5
 

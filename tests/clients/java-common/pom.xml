@@ -7,8 +7,7 @@
   <packaging>pom</packaging>
   <description>What the programs around the Nacos SDKs 1, 2 and 3 for Java share</description>
   <properties>
-    <maven.compiler.source>11</maven.compiler.source>
-    <maven.compiler.target>11</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <muster.built>${project.basedir}/../../../target/clients/${project.artifactId}</muster.built>
   </properties>

@@ -6,7 +6,7 @@
   <version>0</version>
   <description>Runs the unmodified Nacos admin SDK against a Muster node</description>
   <properties>
-    <maven.compiler.release>11</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <muster.built>${project.basedir}/../../../target/clients/${project.artifactId}</muster.built>
   </properties>

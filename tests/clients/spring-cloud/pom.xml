@@ -6,8 +6,7 @@
   <version>0</version>
   <description>A provider and a consumer that find each other through Muster, as Spring Cloud Alibaba does it</description>
   <properties>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <muster.built>${project.basedir}/../../../target/clients/${project.artifactId}</muster.built>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>

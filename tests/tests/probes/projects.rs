@@ -490,8 +490,8 @@ fn missing_toolchain_error_has_an_install_hint() {
     for (language, program, hint) in [
         ("c", "no clang", "package clang"),
         ("go", "no go", "https://go.dev/dl"),
-        ("javascript", "no node", "nodejs and npm"),
-        ("python", "no python3", "python3-venv"),
+        ("javascript", "no node", "https://nodejs.org"),
+        ("python", "no python3", "https://www.python.org"),
     ] {
         let script = format!(
             "muster plugin new {language} --kind health-check --lang {language}

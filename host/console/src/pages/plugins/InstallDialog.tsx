@@ -14,7 +14,7 @@ const PATIENCE = 120_000;
 
 /** Waits until this member has compiled the version or refused it, and returns its plugin. */
 async function verified(sha256: string, manifestSha256: string): Promise<Plugin | undefined> {
-  for (const deadline = Date.now() + PATIENCE; Date.now() < deadline; ) {
+  for (const deadline = Date.now() + PATIENCE; Date.now() < deadline;) {
     // A version that was refused before keeps that state for a moment.
     await new Promise((resolve) => setTimeout(resolve, 700));
     const plugins = (await call('get', '/v3/admin/muster/plugins/versions', {})) as Plugin[];

@@ -23,7 +23,7 @@ function leadingTo(wanted: Leaves, { pairs }: Mapping): Pair[] {
 /** Returns where a pair starts, with the comment lines that are directly above it and indented alike. */
 function commentedStart({ content, comments }: Outline, { from }: Pair): number {
   const margin = (at: number): string => content.slice(lineStart(content, at), at);
-  for (let start = from; ; ) {
+  for (let start = from; ;) {
     const above = comments.get(lineStart(content, start) - 1);
     if (above === undefined || margin(above) !== margin(from)) return start;
     start = above;
