@@ -43,7 +43,7 @@ class Totals:
     failed: int = 0
     skipped: int = 0
 
-    def add(self, other: "Totals") -> None:
+    def add(self, other: Totals) -> None:
         self.passed += other.passed
         self.failed += other.failed
         self.skipped += other.skipped

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from queue import Queue
-from typing import TypeVar
 
 from . import plugin_cache, programs, suites
 from .commands import CheckError, run
@@ -18,8 +17,6 @@ from .programs import Program, Totals
 from .report import report
 from .suites import Load, Step, Suite
 from .timing import Stopwatch, Times, clock_time
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -152,7 +149,7 @@ def lower_priority() -> None:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
 
 
-def timed(label: str, work: Callable[[], T]) -> T:
+def timed[T](label: str, work: Callable[[], T]) -> T:
     stopwatch = Stopwatch()
     result = work()
     report(label, stopwatch.read())

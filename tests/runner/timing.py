@@ -40,7 +40,7 @@ class Stopwatch:
         return Times(time.monotonic() - self._began, _USAGE.cpu_seconds - self._cpu_before)
 
 
-def wait(process: "subprocess.Popen[Any]", timeout_seconds: float | None = None) -> int:
+def wait(process: subprocess.Popen[Any], timeout_seconds: float | None = None) -> int:
     """Returns the exit status of `process`, and adds its CPU time to this thread's stopwatches. Kills it at the timeout."""
     watchdog = threading.Timer(timeout_seconds or 0, os.kill, (process.pid, signal.SIGKILL))
     if timeout_seconds is not None:

@@ -48,6 +48,6 @@ class Api:
             raise ApiError(f"{method} {path}: {envelope}")
         return envelope["data"]
 
-    def login(self, user: str, password: str) -> "Api":
+    def login(self, user: str, password: str) -> Api:
         response = self.request("POST", "/v3/auth/user/login", {"username": user, "password": password})
         return replace(self, token=json.loads(response)["accessToken"])

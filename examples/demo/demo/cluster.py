@@ -41,7 +41,7 @@ administrator = {{ file = "password" }}
 
 
 @contextmanager
-def run_nodes(muster: str, directory: Path, port: int, password: str) -> Iterator[list["subprocess.Popen[bytes]"]]:
+def run_nodes(muster: str, directory: Path, port: int, password: str) -> Iterator[list[subprocess.Popen[bytes]]]:
     """Runs the nodes in `directory`, where each has the files HOST.toml, HOST.log and HOST.pid."""
     for name, secret in (("cluster.secret", secrets.token_urlsafe(32)), ("password", password)):
         (directory / name).touch(mode=0o600)

@@ -2,6 +2,7 @@
 
 import ctypes
 import json
+import multiprocessing
 import os
 import signal
 import sys
@@ -33,6 +34,8 @@ def dies_with_its_parent():
 
 
 def main():
+    # A fork server would import this file again, and its children would outlive a killed client.
+    multiprocessing.set_start_method("fork")
     os.register_at_fork(after_in_child=dies_with_its_parent)
     server, namespace = sys.argv[1], sys.argv[2]
     login = {"username": os.environ.get("CLIENT_USER"), "password": os.environ.get("CLIENT_PASSWORD")}
