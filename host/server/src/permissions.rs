@@ -1,7 +1,6 @@
-//! The permission that each API requires, read from the manual. A test compares the table with a running
-//! node.
+//! The permission that each API requires. A test compares the table with a running node.
 
-const TABLE: &str = include_str!("../../docs/reference/permissions.md");
+const TABLE: &str = include_str!("permissions.md");
 
 /// One API and its required permission.
 #[derive(Clone, Copy, Debug)]

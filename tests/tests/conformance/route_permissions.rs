@@ -6,11 +6,7 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::{Config, Grpc, Node, Request};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::OnceLock;
-
-const BEGIN: &str = "<!-- test:rights -->\n";
-const END: &str = "<!-- /test:rights -->";
 
 /// Marker in the data of the namespace that other users must not see.
 const HIDDEN: &str = "zebra";
@@ -64,14 +60,8 @@ fn documented_permission_table_matches_the_node() {
         "| method | path or request type | permission |\n|---|---|---|\n{}",
         rows.collect::<String>()
     );
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../host/docs/reference/permissions.md");
-    let page = std::fs::read_to_string(page).unwrap();
-    let found = page.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(table, _)| table);
-    assert_eq!(
-        found,
-        Some(&*table),
-        "host/docs/reference/permissions.md should have between its marks:\n{table}"
-    );
+    let stored = include_str!("../../../host/server/src/permissions.md");
+    assert!(stored == table, "host/server/src/permissions.md should be:\n{table}");
 }
 
 /// An operation denied at `/v1/ns/ops` must also be denied at `/v3/admin/ns/ops`.
