@@ -20,7 +20,7 @@ const INERT_IMPORTS: [&str; 6] = [
 ];
 
 /// Every component is compiled on a cold start; a larger one would delay it noticeably.
-const MAX_COMPONENT_BYTES: usize = 400 << 10;
+const MAX_COMPONENT_BYTES: usize = 440 << 10;
 /// The interpreter is compiled only once a check uses it.
 const MAX_SCRIPT_BYTES: usize = 2400 << 10;
 

@@ -193,8 +193,7 @@ fn dry_run_lists_the_verdicts_that_would_change() {
 fn a_script_that_breaks_the_sandbox_affects_no_other() {
     let (node, target) = (Node::with(config().text("health", "first-delay", "0s")), HttpTarget::open(200));
     let instance = register(&node, target.port);
-    let broken =
-        "script=let s = ``; s.pad(100000, `a`); let t = ``; t.pad(1000, `b`); s.replace(`a`, t); true";
+    let broken = "script=let s = ``; s.pad(3000000, `a`); s.split(`a`).len() > 0";
     let code = || {
         node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data()["probe"]["last"]["code"].clone()
     };

@@ -338,7 +338,7 @@ impl NodeClient {
         let url = Builder::from(self.url.clone()).path_and_query(target.as_str()).build()?;
         let mut builder = Request::builder().method(method).uri(url);
         for (name, value) in headers {
-            builder = builder.header(*name, value);
+            builder = builder.header(*name, value.as_bytes());
         }
         if self.is_rollback {
             builder = builder.header(ROLLBACK_HEADER, "true");

@@ -80,7 +80,7 @@ pub(super) fn add_version_headers(headers: &mut HeaderMap, found: &LoadedVersion
     headers.insert(LAST_MODIFIED, modified);
     let mut text = |name, text: &str| {
         // Skip invalid header values. Clients that encrypt send Base64.
-        if let Ok(value) = HeaderValue::from_str(text) {
+        if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
             headers.insert(name, value);
         }
     };

@@ -177,7 +177,7 @@ fn short_poll_response(lines: &[PollLine], outdated: &[usize]) -> HttpResponse {
     let old: String = stale.map(|line| format!("{}:{};", line.key.data_id(), line.key.group())).collect();
     let mut reply = poll_response(&new);
     for (name, text) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
-        if let Ok(value) = HeaderValue::from_str(&text) {
+        if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
             reply.headers_mut().insert(HeaderName::from_static(name), value);
         }
     }

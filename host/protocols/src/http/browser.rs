@@ -158,7 +158,7 @@ mod tests {
     fn head(headers: &[(&str, &str)]) -> Parts {
         let request = headers
             .iter()
-            .fold(http::Request::post("/"), |request, (name, value)| request.header(*name, *value));
+            .fold(http::Request::post("/"), |request, (name, value)| request.header(*name, value.as_bytes()));
         request.header("host", "muster:8848").body(()).unwrap().into_parts().0
     }
 

@@ -137,7 +137,7 @@ mod tests {
     fn head(headers: &[(&str, &str)]) -> Parts {
         let mut request = Request::get("/nacos/v1/cs/configs?a=b");
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         request.body(()).unwrap().into_parts().0
     }

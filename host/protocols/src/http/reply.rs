@@ -207,7 +207,7 @@ pub fn event_stream(messages: BoxStream<'static, Bytes>) -> HttpResponse {
 /// Streams a file download. `name` must not contain quotes.
 pub fn attachment(name: &str, stream: BodyStream) -> HttpResponse {
     let mut reply = reply(StatusCode::OK, BYTES, ResponseBody::streamed(stream));
-    if let Ok(value) = HeaderValue::try_from(format!("attachment;filename={name}")) {
+    if let Ok(value) = HeaderValue::try_from(format!("attachment;filename={name}").into_bytes()) {
         reply.headers_mut().insert(CONTENT_DISPOSITION, value);
     }
     reply

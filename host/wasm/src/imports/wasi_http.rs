@@ -158,7 +158,7 @@ fn http_response(response: Response) -> HttpResult {
     let mut converted = http::Response::new(StreamBody::new(frames).boxed_unsync());
     *converted.status_mut() = StatusCode::from_u16(status).map_err(|_| Error::HttpProtocolError)?;
     for (name, value) in headers {
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::from_bytes(value.as_ref())) {
             converted.headers_mut().try_append(name, value).map_err(|_| Error::HttpProtocolError)?;
         }
     }

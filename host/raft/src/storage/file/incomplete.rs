@@ -3,8 +3,11 @@
 //! redb writes its magic number last and rejects files without one. No write was acknowledged by then, so the
 //! file can be recreated.
 
-use std::fs::{File, TryLockError};
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+use std::fs::File;
 use std::io;
+use std::ops::Bound::Unbounded;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -27,19 +30,13 @@ pub(crate) fn truncate_unfinished(path: &Path) -> io::Result<()> {
     if !(1..=MAX_NEW_FILE_BYTES).contains(&len) || !has_no_magic(&file, len)? {
         return Ok(());
     }
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Ok(()),
-        Err(TryLockError::Error(error)) => Err(error),
-        // Check again under the lock: its creator may have finished.
-        Ok(()) => {
-            let is_unfinished = has_no_magic(&file, len)? && is_blank(&file, len)?;
-            if !is_unfinished {
-                return Ok(());
-            }
-            tracing::info!("{} was never finished; recreating it", path.display());
-            file.set_len(0)
-        }
+    let lock = FileBackend::new(file.try_clone()?);
+    // Check again under the lock: its creator may have finished.
+    if lock.try_lock_range(Unbounded, Unbounded)? && has_no_magic(&file, len)? && is_blank(&file, len)? {
+        tracing::info!("{} was never finished; recreating it", path.display());
+        file.set_len(0)?;
     }
+    Ok(())
 }
 
 fn has_no_magic(file: &File, len: u64) -> io::Result<bool> {

@@ -3,10 +3,12 @@
 use super::{PAGE, page_spans};
 use crate::error::OpenError;
 use parking_lot::{Mutex, MutexGuard};
+use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::ops::Bound::Unbounded;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -17,6 +19,8 @@ const MAX_CHANGED_PAGES: usize = (1 << 30) / PAGE;
 #[derive(Debug)]
 pub(crate) struct OverlayFile {
     file: File,
+    /// redb locks byte ranges, which a lock of the whole file would not see.
+    _lock: FileBackend,
     state: Mutex<State>,
 }
 
@@ -34,14 +38,13 @@ impl OverlayFile {
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, OpenError> {
         let io_error = |source| OpenError::Io { path: path.to_owned(), source };
         let file = File::open(path).map_err(io_error)?;
-        match file.try_lock_shared() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(OpenError::InUse { path: path.to_owned() }),
-            Err(TryLockError::Error(source)) => return Err(io_error(source)),
+        let lock = FileBackend::new(file.try_clone().map_err(io_error)?);
+        if !lock.try_lock_shared_range(Unbounded, Unbounded).map_err(|error| io_error(error.into()))? {
+            return Err(OpenError::InUse { path: path.to_owned() });
         }
         let len = file.metadata().map_err(io_error)?.len();
         let state = Mutex::new(State { len, base_len: len, changed: BTreeMap::new() });
-        Ok((len > 0).then_some(Self { file, state }))
+        Ok((len > 0).then_some(Self { file, _lock: lock, state }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

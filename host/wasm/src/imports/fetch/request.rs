@@ -60,8 +60,8 @@ fn headers(destination: &FetchDestination, provided: &[(String, String)]) -> Res
         let name = HeaderName::from_bytes(name.as_bytes())
             .map_err(|_| other(format!("invalid header name {name:?}")))?;
         // The value may be a password, so it is not included in the error.
-        let value =
-            HeaderValue::from_str(value).map_err(|_| other(format!("invalid value for header {name}")))?;
+        let value = HeaderValue::from_bytes(value.as_bytes())
+            .map_err(|_| other(format!("invalid value for header {name}")))?;
         let framing = [
             header::CONTENT_LENGTH,
             header::TRANSFER_ENCODING,
