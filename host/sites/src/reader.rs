@@ -169,8 +169,8 @@ impl Reader {
                 Err(error) => Err(error),
             };
             if let Err(error) = result {
-                if matches!(error, ReadError::Refused(_)) {
-                    self.site.note_refusal(now);
+                if matches!(error, ReadError::Refused(_)) && self.site.note_refusal(now) {
+                    self.confirm(started).await;
                 }
                 self.report(source.url(), &error);
                 source.rotate();
@@ -201,8 +201,7 @@ impl Reader {
         let changed = self.site.apply(now, listing)?;
         self.is_unsaved |= !changed.is_empty();
         self.pass_on(&changed).await;
-        let name = self.name.clone();
-        self.context.naming.step_eventually(move |naming, _| naming.confirm_site(&name, started)).await;
+        self.confirm(started).await;
         let status = &mut self.state.lock().status;
         status.skipped = skipped.saturating_add(if is_delta { status.skipped } else { 0 });
         if status.error.take().is_some() {
@@ -210,6 +209,11 @@ impl Reader {
             tracing::info!(site = %self.name, url, copies, "site responds again");
         }
         Ok(())
+    }
+
+    async fn confirm(&self, started: Millis) {
+        let name = self.name.clone();
+        self.context.naming.step_eventually(move |naming, _| naming.confirm_site(&name, started)).await;
     }
 
     /// Records a failure. Only the first of a series is logged.

@@ -159,7 +159,7 @@ pub enum SiteState {
     Current,
     /// It is younger than [`SILENT_AFTER`].
     Late,
-    /// It is older, but the site has refused the key ever since, so it can still be reached.
+    /// It is older, or from before this member's start, but the site refuses the key, so it can be reached.
     Refusing,
     /// It is older, or from before this member's start.
     #[default]
@@ -174,6 +174,8 @@ pub struct Site {
     size: Size,
     confirmed_at: Option<Millis>,
     refused_at: Option<Millis>,
+    /// Whether the last listing is from before this member's start.
+    is_restored: bool,
     state: SiteState,
 }
 
@@ -186,6 +188,7 @@ impl Site {
         let mut changed = self.store(listing)?;
         self.confirmed_at = Some(now);
         self.refused_at = None;
+        self.is_restored = false;
         if std::mem::replace(&mut self.state, SiteState::Current) != SiteState::Current {
             changed.retain(|service| !self.services.contains_key(service));
             changed.extend(self.services.keys().cloned());
@@ -193,12 +196,15 @@ impl Site {
         Ok(changed)
     }
 
-    /// Records that a member of the site has refused the key.
-    pub const fn note_refusal(&mut self, now: Millis) {
+    /// Records that a member of the site has refused the key, and returns whether that counts as a read. It
+    /// does for saved instances, because the member cannot know which fallbacks had begun before its start.
+    #[must_use]
+    pub const fn note_refusal(&mut self, now: Millis) -> bool {
         self.refused_at = Some(now);
+        self.is_restored
     }
 
-    /// Takes the site instances that were saved before a start. They are silent until the first listing.
+    /// Takes the site instances that were saved before a start. They are silent until the site responds.
     ///
     /// # Errors
     /// See [`Self::apply`].
@@ -208,6 +214,7 @@ impl Site {
         saved: Listing,
     ) -> Result<Vec<ServiceKey>, TooManySiteInstances> {
         self.confirmed_at = Some(confirmed_at);
+        self.is_restored = true;
         self.store(saved)
     }
 
@@ -255,12 +262,15 @@ impl Site {
     /// Follows the age of the last listing, and drops the instances once they are too old.
     pub fn review(&mut self, now: Millis) -> Vec<ServiceKey> {
         let Some(age) = self.confirmed_at.map(|at| now.since(at)) else { return Vec::new() };
+        let is_refusing = self.refused_at.is_some_and(|at| now.since(at) < SILENT_AFTER);
         let state = match self.state {
             _ if age >= SITE_INSTANCE_LIFETIME => return self.clear(),
+            _ if self.is_restored && is_refusing => SiteState::Refusing,
+            _ if self.is_restored => SiteState::Silent,
             SiteState::Silent => SiteState::Silent,
             _ if age < LATE_AFTER => SiteState::Current,
             _ if age < SILENT_AFTER => SiteState::Late,
-            _ if self.refused_at.is_some_and(|at| now.since(at) < SILENT_AFTER) => SiteState::Refusing,
+            _ if is_refusing => SiteState::Refusing,
             _ => SiteState::Silent,
         };
         let has_changed = std::mem::replace(&mut self.state, state) != state;

@@ -45,8 +45,10 @@ impl Reader {
                 self.pass_on(own, node, &changed);
                 own.network.step(node, |naming, _| naming.confirm_site(&"other".into(), now));
             }
-            Link::RefusesKey => self.site.note_refusal(now),
-            Link::Cut => {}
+            Link::RefusesKey if self.site.note_refusal(now) => {
+                own.network.step(node, |naming, _| naming.confirm_site(&"other".into(), now));
+            }
+            Link::RefusesKey | Link::Cut => {}
         }
     }
 
@@ -99,6 +101,22 @@ fn bind(cluster: &mut Cluster, kind: &str, protect_threshold: Option<f32>) {
 
 fn fail(cluster: &mut Cluster, ports: Range<u16>) {
     cluster.sick.extend(ports.map(|port| (port, Sickness::Errors)));
+}
+
+fn restart(cluster: &mut Cluster, nodes: Range<usize>) {
+    let rows = cluster.rows.0.iter();
+    let rows: Vec<_> =
+        rows.map(|(key, row)| RowChange { key: key.clone(), row: Some(row.clone()) }).collect();
+    for node in nodes.clone() {
+        let options = NamingOptions { started: cluster.network.now, seed: 7, ..NamingOptions::default() };
+        cluster.network.nodes[node] = Naming::new(options);
+        cluster.network.nodes[node].join(crate::scripted::id(node));
+        cluster.lists[node].clear();
+        cluster.network.set_view(node, |_| true);
+        cluster.apply(node, &rows);
+    }
+    nodes.clone().for_each(|node| cluster.network.step(node, Naming::load));
+    nodes.for_each(|node| cluster.network.step(node, Naming::finish_restore));
 }
 
 impl Sites {
@@ -228,6 +246,26 @@ fn a_refused_key_begins_no_fallback_and_a_cut_after_it_ends_one() {
 }
 
 #[test]
+fn a_member_that_restarts_during_a_fallback_takes_the_saved_copies_if_its_key_is_refused() {
+    for (link, expected) in [(Link::RefusesKey, east(2)), (Link::Cut, vec![1])] {
+        let mut sites = Sites::with(0, 2, None);
+        sites.west.start(1, 0, 1);
+        assert_eq!(sites.settled(), [1]);
+        fail(&mut sites.west, 1..2);
+        assert_eq!(sites.settled(), east(2));
+        sites.link = link;
+        sites.run(90);
+        restart(&mut sites.west, 0..1);
+        let reader = &mut sites.readers[0][0];
+        let saved = std::mem::take(reader).site;
+        let changed = reader.site.restore(saved.confirmed_at().unwrap(), saved.listing()).unwrap();
+        reader.pass_on(&mut sites.west, 0, &changed);
+        sites.west.run(1);
+        assert_eq!(sites.settled(), expected, "{link:?}");
+    }
+}
+
+#[test]
 fn instances_that_the_other_site_spares_serve_only_where_nothing_else_is_in_service() {
     for (threshold, failing) in [(None, 4), (Some(0.3), 3)] {
         let mut sites = Sites::with(0, 4, threshold);
@@ -245,19 +283,7 @@ fn instances_that_the_other_site_spares_serve_only_where_nothing_else_is_in_serv
 fn a_site_in_its_restart_hold_withdraws_what_fails_is_disabled_or_has_left() {
     let mut sites = Sites::with(0, 6, None);
     let restarted = &mut sites.east;
-    let rows = restarted.rows.0.iter();
-    let rows: Vec<_> =
-        rows.map(|(key, row)| RowChange { key: key.clone(), row: Some(row.clone()) }).collect();
-    for node in 0..3 {
-        let options = NamingOptions { started: restarted.network.now, seed: 7, ..NamingOptions::default() };
-        restarted.network.nodes[node] = Naming::new(options);
-        restarted.network.nodes[node].join(crate::scripted::id(node));
-        restarted.lists[node].clear();
-        restarted.network.set_view(node, |_| true);
-        restarted.apply(node, &rows);
-    }
-    (0..3).for_each(|node| restarted.network.step(node, Naming::load));
-    (0..3).for_each(|node| restarted.network.step(node, Naming::finish_restore));
+    restart(restarted, 0..3);
     restarted.run(1);
     // The last two have yet to return.
     (EAST..EAST + 4).for_each(|port| restarted.start(port, 0, usize::from(port) % 3));
