@@ -187,13 +187,15 @@ types! {
         pub omitted_gaps: usize,
     }
 
-    /// A service or service cluster that has no copy to go to, or fewer copies than instances.
+    /// A service, or a part of it, that has no copy to go to, or fewer copies than instances.
     pub struct EvacuationGap {
         pub namespace_id: String,
         pub group_name: String,
         pub service_name: String,
-        /// Null for the whole service.
+        /// Null unless the gap is that of a service cluster.
         pub cluster_name: Option<String>,
+        /// `KEY=VALUE` if the gap is that of a protocol, or of the instances that a push filter selects.
+        pub metadata: Option<String>,
         /// The own instances that are in service and healthy.
         pub instances: usize,
         /// The copies that would get their calls.

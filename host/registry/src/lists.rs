@@ -41,6 +41,10 @@ impl ListBuilder {
     }
 
     /// Returns the service catalog.
+    pub(crate) const fn filters(&self) -> &PushFilters {
+        &self.filters
+    }
+
     pub(crate) fn catalog(&self) -> &ServiceCatalog {
         &self.catalog
     }

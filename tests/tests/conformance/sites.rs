@@ -215,6 +215,29 @@ fn evacuation_moves_the_calls_until_its_undo_and_never_lists_nothing() {
 }
 
 #[test]
+fn evacuation_is_refused_if_the_other_site_lacks_a_protocol_or_a_version_that_a_filter_selects() {
+    let (west, east) = start_both("");
+    let add = |node: &Node, service: &str, ip: &str, metadata: &str| {
+        let timers = "preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000";
+        let instance = format!("serviceName={service}&ip={ip}&port=80&metadata={metadata}");
+        node.post(format!("/nacos/v1/ns/instance?{instance},{timers}")).ok();
+    };
+    for (service, key, [first, second]) in
+        [("rpc", "protocol", ["dubbo", "tri"]), ("pay", "version", ["1", "2"])]
+    {
+        add(&west, service, "127.0.2.1", &format!("{key}={first}"));
+        add(&west, service, "127.0.2.2", &format!("{key}={second}"));
+        add(&east, service, "127.0.1.1", &format!("{key}={first}"));
+        add(&east, service, "127.0.1.2", &format!("{key}={first}"));
+    }
+    wait_for_copies(&west, "east", 4);
+    expect(&west, "site evacuate --service rpc", 1, &["rpc, protocol=tri: 1 instance here, nowhere to go"]);
+    expect(&west, "site evacuate --service pay --dry-run", 0, &["go to east"]);
+    expect(&west, "plugin bind version-match --service pay", 0, &[]);
+    expect(&west, "site evacuate --service pay", 1, &["pay, version=2: 1 instance here, nowhere to go"]);
+}
+
+#[test]
 fn names_that_differ_at_a_site_are_reported_and_can_be_mapped() {
     let east = Node::with(config());
     let site = |keys: &str| {

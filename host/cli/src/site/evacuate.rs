@@ -62,6 +62,11 @@ pub(super) async fn run(arguments: &EvacuateArgs) -> Result<(), Failure> {
     print_gaps(&plan);
     match obstacle(&plan) {
         Some(obstacle) if *force => warn(obstacle),
+        Some(obstacle) if plan.services == 0 => {
+            return Err(Failure::failed(format!(
+                "nothing was evacuated, because {obstacle}. Check the names and -n ({label}), or pass --force"
+            )));
+        }
         Some(obstacle) => {
             return Err(Failure::failed(format!(
                 "nothing was evacuated, because {obstacle}. See `muster site list`; narrow the scope, or \
@@ -108,6 +113,9 @@ fn outcome(plan: &EvacuationPlan) -> String {
     let sites = plan.sites.join(", ");
     match (plan.sites.is_empty(), plan.gaps.iter().any(|gap| gap.copies == 0)) {
         (true, _) => "no call moves until another site has working copies".into(),
+        (false, true) if plan.gaps.iter().any(|gap| gap.copies == 0 && gap.metadata.is_some()) => {
+            format!("calls go to {sites}, also those that need an instance which has no copy")
+        }
         (false, true) => format!("the calls that have a copy go to {sites}, and the others stay here"),
         (false, false) => format!("the calls of {} go to {sites}", count(plan.services, "service")),
     }
@@ -115,12 +123,16 @@ fn outcome(plan: &EvacuationPlan) -> String {
 
 fn print_gaps(plan: &EvacuationPlan) {
     let line = |gap: &EvacuationGap| {
-        let EvacuationGap { namespace_id, group_name, service_name, cluster_name, instances, copies } = gap;
-        let cluster =
-            cluster_name.as_ref().map(|name| format!(", service cluster {name}")).unwrap_or_default();
+        let EvacuationGap { namespace_id, group_name, service_name, instances, copies, .. } = gap;
+        let part = match (&gap.cluster_name, gap.metadata.as_deref()) {
+            (Some(name), _) => format!(", service cluster {name}"),
+            (None, Some("protocol=")) => ", without a protocol".into(),
+            (None, Some(pair)) => format!(", {pair}"),
+            (None, None) => String::new(),
+        };
         let there = if *copies == 0 { "nowhere to go".into() } else { format!("only {copies} there") };
         format!(
-            "{namespace_id}/{group_name}/{service_name}{cluster}: {} here, {there}",
+            "{namespace_id}/{group_name}/{service_name}{part}: {} here, {there}",
             count(*instances, "instance")
         )
     };

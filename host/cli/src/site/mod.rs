@@ -67,8 +67,8 @@ pub(crate) enum Command {
     /// Move the calls of some services to the other sites, until --undo
     ///
     /// Callers get the working copies that were read in the last 10 s, and without any the instances here.
-    /// Refuses if a service or service cluster has nowhere to go, or fewer instances there. It also covers
-    /// instances that register later, and outlasts restarts.
+    /// Refuses if a service, or one of its service clusters, protocols or filtered versions, has nowhere to
+    /// go, or fewer instances there. It also covers instances that register later, and outlasts restarts.
     Evacuate(evacuate::EvacuateArgs),
 }
 
@@ -86,11 +86,18 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let request = GetStatus { problems: true, brief: true, ..GetStatus::of_cluster() };
-    let StatusResponse::Health(health) = server.call(&request).await?.data else {
-        return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
+    // A team may see its own fallbacks and evacuations without the permission for members.
+    let members = match warn_if_unknown("the members' sites", server.call(&request).await).map(|one| one.data)
+    {
+        Some(StatusResponse::Health(health)) => Some(health.members),
+        Some(_) => {
+            return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
+        }
+        None => None,
     };
+    let is_known = members.is_some();
     let mut sites = Vec::new();
-    for report in &health.members {
+    for report in members.iter().flatten() {
         let member = &report.member;
         match report.read_status() {
             Ok(Some(status)) if status.sites.is_empty() => warn(format!("{member} has no [[site]]")),
@@ -110,12 +117,15 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
         .sort_by_key(|service| (service.health.state != Some(ServiceState::Down), service.subscribers == 0));
     let members: Vec<_> =
         sites.iter().map(|(member, site)| json!({"member": member, "site": site})).collect();
+    let members = is_known.then_some(members);
     let all = json!({"members": members, "fallingBack": services, "evacuations": evacuations, "gaps": gaps});
     if output.print(&all)? {
         return Ok(exit::OK);
     }
     if !sites.is_empty() {
         print_members(&sites);
+    }
+    if !sites.is_empty() || !is_known {
         print_fallbacks(&services);
     }
     for evacuation in evacuations.iter().flatten() {

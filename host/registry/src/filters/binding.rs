@@ -139,6 +139,16 @@ impl PushFilters {
         self.0.bindings.load().iter().any(|binding| binding.scope.covers_service(service))
     }
 
+    /// Returns the metadata key by which a service's filter selects: the value of its setting `key`.
+    pub(crate) fn selection_key(&self, service: &ServiceKey) -> Option<String> {
+        let binding = self.binding(service)?;
+        let default = || {
+            let descriptor = binding.filter.as_ref()?.descriptor();
+            descriptor.settings.iter().find(|spec| spec.key == "key")?.default.clone()
+        };
+        binding.redacted_settings.get("key").cloned().or_else(default)
+    }
+
     pub(super) fn binding(&self, service: &ServiceKey) -> Option<Arc<ActiveBinding>> {
         self.0.bindings.load().iter().find(|binding| binding.scope.covers_service(service)).cloned()
     }

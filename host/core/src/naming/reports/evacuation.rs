@@ -1,15 +1,27 @@
 //! Where the calls of a service would go in an evacuation.
 
+use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
+use crate::naming::lists::capacity::protocol;
 use crate::naming::lists::query::ClusterFilter;
-use arcstr::ArcStr;
 use std::collections::BTreeMap;
 
-/// A service or service cluster that has no copy to go to, or fewer copies than instances.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Shortfall {
-    /// `None` for the whole service.
-    pub cluster: Option<ArcStr>,
+/// The instances of a service that some callers need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ServicePart<'a> {
+    /// All of them.
+    Whole,
+    /// Those of a service cluster.
+    Cluster(&'a str),
+    /// Those with this metadata key and value: of a protocol, or what a push filter selects.
+    Metadata(&'a str, &'a str),
+}
+
+/// A part of a service that has no copy to go to, or fewer copies than instances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shortfall<'a> {
+    /// The part.
+    pub part: ServicePart<'a>,
     /// The own instances that are in service and healthy.
     pub instances: usize,
     /// The copies that would get their calls.
@@ -18,40 +30,43 @@ pub struct Shortfall {
 
 /// The effect of an evacuation on one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EvacuationOutlook {
+pub struct EvacuationOutlook<'a> {
     /// The sites that take its calls.
     pub sites: Vec<String>,
-    /// The whole service if it falls short, and its service clusters that do so by themselves.
-    pub shortfalls: Vec<Shortfall>,
+    /// The whole service if it falls short, and its parts that do so by themselves.
+    pub shortfalls: Vec<Shortfall<'a>>,
+}
+
+fn parts<'a>(instance: &'a Listed, filter_key: Option<&'a str>) -> impl Iterator<Item = ServicePart<'a>> {
+    let filter_key = filter_key.filter(|key| *key != "protocol");
+    let selected = filter_key.and_then(|key| Some(ServicePart::Metadata(key, instance.metadata.get(key)?)));
+    let protocol = ServicePart::Metadata("protocol", protocol(instance));
+    [ServicePart::Whole, ServicePart::Cluster(&instance.cluster), protocol].into_iter().chain(selected)
 }
 
 impl ServiceSnapshot {
-    /// Returns the effect of an evacuation, or `None` if no own instance is in service.
-    pub fn evacuation_outlook(&self) -> Option<EvacuationOutlook> {
-        let mut clusters = BTreeMap::<_, Shortfall>::new();
+    /// Returns the effect of an evacuation, or `None` if no own instance is in service. `filter_key` is the
+    /// metadata key by which the service's push filter selects.
+    pub fn evacuation_outlook<'a>(&'a self, filter_key: Option<&'a str>) -> Option<EvacuationOutlook<'a>> {
+        let mut all = BTreeMap::new();
         for instance in self.instances.iter().filter(|one| one.is_in_service()) {
-            clusters.entry(&instance.cluster).or_default().instances += usize::from(instance.healthy);
-        }
-        if clusters.is_empty() {
-            return None;
+            for part in parts(instance, filter_key) {
+                let counts = all.entry(part).or_insert(Shortfall { part, instances: 0, copies: 0 });
+                counts.instances += usize::from(instance.healthy);
+            }
         }
         let list = self.evacuation_list();
-        for copy in list.into_iter().flat_map(|list| &list.instances) {
-            clusters.entry(&copy.cluster).and_modify(|cluster| cluster.copies += 1);
+        let copies = list.into_iter().flat_map(|list| &list.instances);
+        for part in copies.flat_map(|copy| parts(copy, filter_key)) {
+            all.entry(part).and_modify(|counts| counts.copies += 1);
         }
-        let whole = Shortfall {
-            cluster: None,
-            instances: clusters.values().map(|cluster| cluster.instances).sum(),
-            copies: list.map_or(0, |list| list.instances.len()),
-        };
-        let falls_short = |part: &Shortfall| part.copies < part.instances.max(1);
-        let parts =
-            clusters.into_iter().map(|(name, part)| Shortfall { cluster: Some(name.clone()), ..part });
-        let parts = parts.filter(falls_short);
+        let whole = all.remove(&ServicePart::Whole)?;
+        let falls_short = |part: &Shortfall<'_>| part.copies < part.instances.max(1);
+        let parts = all.into_values().filter(falls_short);
         let shortfalls = if falls_short(&whole) {
-            // Subscribers to a service cluster without any copy fare worse than the count says.
+            // The callers of a part without any copy fare worse than the count says.
             let stranded = parts.filter(|part| part.copies == 0 && whole.copies > 0);
-            [whole.clone()].into_iter().chain(stranded).collect()
+            [whole].into_iter().chain(stranded).collect()
         } else {
             parts.collect()
         };

@@ -203,20 +203,21 @@ fn service_cluster_that_fails_later_needs_a_later_listing() {
 
 #[test]
 fn evacuation_names_what_has_nowhere_to_go_or_fewer_instances_there() {
+    use crate::naming::ServicePart::{Cluster, Whole};
     let mut node = node();
     for (port, cluster) in [(1, "a"), (2, "a"), (3, "b")] {
         node.publish(port, vec![in_cluster(port, cluster)]);
     }
     for (there, expected) in [
-        ("", vec![(None, 3, 0)]),
-        ("aa", vec![(None, 3, 2), (Some("b"), 1, 0)]),
-        ("abb", vec![(Some("a"), 2, 1)]),
+        ("", vec![(Whole, 3, 0)]),
+        ("aa", vec![(Whole, 3, 2), (Cluster("b"), 1, 0)]),
+        ("abb", vec![(Cluster("a"), 2, 1)]),
         ("aab", vec![]),
     ] {
         let copies = (101..).zip(there.chars()).map(|(port, cluster)| in_cluster(port, &cluster.to_string()));
         node.copy("east", copies.collect(), false);
-        let outlook = node.published[&web()].evacuation_outlook().unwrap();
-        let found = outlook.shortfalls.iter().map(|one| (one.cluster.as_deref(), one.instances, one.copies));
+        let outlook = node.published[&web()].evacuation_outlook(None).unwrap();
+        let found = outlook.shortfalls.iter().map(|one| (one.part, one.instances, one.copies));
         assert_eq!(Vec::from_iter(found), expected, "{there}");
     }
 }

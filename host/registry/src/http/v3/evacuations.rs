@@ -11,7 +11,7 @@ use muster_api::sites::{
 };
 use muster_core::ServiceKey;
 use muster_core::access::Action;
-use muster_core::naming::Shortfall;
+use muster_core::naming::{ServicePart, Shortfall};
 use muster_core::persist::Command;
 use muster_core::sites::{Evacuation, EvacuationScope, MAX_EVACUATIONS};
 use muster_protocols::http::V3;
@@ -63,6 +63,7 @@ async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Resu
 async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
     call.app.lists.ensure_all_current()?;
     let published = call.app.naming.published().clone();
+    let filters = call.app.lists.filters().clone();
     let scope = scope.scope();
     let scan = move || {
         let mut services = published.snapshots(|snapshot| scope.covers_service(&snapshot.key));
@@ -70,7 +71,8 @@ async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<Evacua
         let mut plan = EvacuationPlan::default();
         let mut sites = BTreeSet::new();
         for service in services {
-            let Some(outlook) = service.evacuation_outlook() else { continue };
+            let filter_key = filters.selection_key(&service.key);
+            let Some(outlook) = service.evacuation_outlook(filter_key.as_deref()) else { continue };
             plan.services += 1;
             sites.extend(outlook.sites);
             let room = MAX_LISTED_GAPS - plan.gaps.len();
@@ -82,12 +84,18 @@ async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<Evacua
     survey::offload(call, scan).await
 }
 
-fn gap(service: &ServiceKey, Shortfall { cluster, instances, copies }: Shortfall) -> EvacuationGap {
+fn gap(service: &ServiceKey, Shortfall { part, instances, copies }: Shortfall<'_>) -> EvacuationGap {
+    let (cluster_name, metadata) = match part {
+        ServicePart::Whole => (None, None),
+        ServicePart::Cluster(name) => (Some(name.to_owned()), None),
+        ServicePart::Metadata(key, value) => (None, Some(format!("{key}={value}"))),
+    };
     EvacuationGap {
         namespace_id: service.namespace().to_owned(),
         group_name: service.group().to_owned(),
         service_name: service.name().to_owned(),
-        cluster_name: cluster.map(|name| name.to_string()),
+        cluster_name,
+        metadata,
         instances,
         copies,
     }
@@ -101,11 +109,12 @@ fn objection(scope: &EvacuationScope, plan: &EvacuationPlan) -> Option<String> {
     let describe = |gap: &EvacuationGap| {
         let service = ServiceKey::new(&gap.namespace_id, &gap.group_name, &gap.service_name);
         let cluster = gap.cluster_name.as_ref().map(|name| format!("the service cluster {name} of "));
+        let part = cluster.or_else(|| gap.metadata.as_ref().map(|pair| format!("{pair} of ")));
         let cause = match gap.copies {
             0 => "has nowhere to go".to_owned(),
             copies => format!("has {} instances here, and {copies} elsewhere", gap.instances),
         };
-        format!("{}{service} {cause}", cluster.unwrap_or_default())
+        format!("{}{service} {cause}", part.unwrap_or_default())
     };
     let mut named: Vec<_> = plan.gaps.iter().take(MAX_NAMED_GAPS).map(describe).collect();
     let further = plan.gaps.len() + plan.omitted_gaps - named.len();
