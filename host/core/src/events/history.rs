@@ -260,6 +260,10 @@ impl HealthHistory {
     /// Follows the committed row of a service, whose metadata may retire it.
     pub fn follow_service_row(&mut self, service: &ServiceKey, row: &ServiceMetadata) {
         self.service_outages.follow_row(service, Retirement::of(&row.metadata));
+        // No observation may follow, if the service was removed before.
+        if self.service_outages.get_mut(service).is_some_and(|outage| outage.is_retired()) {
+            self.forget_losses(service);
+        }
     }
 
     /// Returns whether a service of the namespace has an outage.

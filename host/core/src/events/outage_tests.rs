@@ -276,7 +276,9 @@ fn retirement_counts_although_a_deletion_hides_it_from_the_observer() {
     let mut story = Story::new(&[working(1)]);
     let deadline = story.kill().now.0.to_string();
     let metadata = [(KEY_MAY_BE_EMPTY, "true"), (KEY_EMPTY_BY, &*deadline)].into_iter().collect();
+    assert_eq!(story.history.losses().count(), 1);
     story.history.follow_service_row(&key(), &ServiceMetadata { metadata, ..ServiceMetadata::default() });
+    assert_eq!(story.history.losses().count(), 0);
     story.tracker.observe(story.now, (&key(), &ServiceUpdate::default()), |_| None, &mut story.history);
     assert_eq!((story.states(), story.history.losses().count()), ([Idle; 2], 0));
 }
