@@ -10,7 +10,7 @@ use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) fn start(node: &Node, line: &str) -> Process {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
@@ -296,12 +296,18 @@ fn apply_reports_errors_and_partial_failures() {
     // As if another client had taken the room after the validation of both instances.
     let racing = Proxy::for_clients(node.port());
     racing.rewrite_responses(Some(|data| {
-        static REFUSALS: AtomicUsize = AtomicUsize::new(0);
-        if data.starts_with(b"HTTP/1.1 400") && REFUSALS.fetch_add(1, Ordering::Relaxed) < 2 {
-            data[9..12].copy_from_slice(b"200");
-            let start = data.iter().position(|byte| *byte == b'{').expect("a body");
-            let body = format!("{:1$}", r#"{"code":0,"message":"success","data":"ok"}"#, data.len() - start);
-            data[start..].copy_from_slice(body.as_bytes());
+        static HAS_PASSED: AtomicBool = AtomicBool::new(false);
+        let Some(start) = data.iter().position(|byte| *byte == b'{') else { return };
+        let Ok(mut batch) = serde_json::from_slice::<Value>(&data[start..]) else { return };
+        let responses = batch["data"].as_array_mut().into_iter().flatten();
+        let refusals: Vec<_> = responses.filter(|response| response["status"] == 400).collect();
+        if refusals.len() == 2 && !HAS_PASSED.swap(true, Ordering::Relaxed) {
+            for refusal in refusals {
+                *refusal = json!({"status": 200, "body": r#"{"code":0,"message":"success","data":"ok"}"#});
+            }
+            let mut body = batch.to_string().into_bytes();
+            body.resize(data.len() - start, b' ');
+            data[start..].copy_from_slice(&body);
         }
     }));
     let mut command = Command::new(binary());

@@ -184,6 +184,7 @@ fn start_server(step: &str, directory: &Path, ports: &mut PortMap) -> Option<Box
         }
         "replication" => {
             let primary = Postgres::primary();
+            primary.query("grant pg_read_all_stats to probe");
             let replica = primary.replica();
             ports.set(5432, primary.port);
             ports.set(5433, replica.port);
