@@ -138,7 +138,7 @@ test('a replica that the check rejects is no problem', async ({ page }) => {
   stops.push(() => page.goto('about:blank').finally(node.stop));
   const naming = `${node.url}v3/admin/ns`;
   const form = { serviceName: 'cache', clusterName: 'DEFAULT', ephemeral: false };
-  const healthChecker = JSON.stringify({ type: 'REDIS', role: 'primary' });
+  const healthChecker = JSON.stringify({ type: 'REDIS', role: 'primary', replication: 'follow' });
   const cluster = { ...form, checkPort: 80, useInstancePort4Check: true, healthChecker };
   await expect(await page.request.post(`${naming}/service`, { form })).toBeOK();
   await expect(await page.request.put(`${naming}/cluster`, { form: cluster })).toBeOK();
@@ -240,7 +240,7 @@ test('the overview and the service page name the site that takes the calls', asy
   await expect(copy).toContainText(/127.9.0.1.*eastNo/);
   await expect(main).not.toContainText('Calls go to');
   status = 503;
-  await expect(main).toContainText(/Calls go to the site east.*No instance works here/);
+  await expect(main).toContainText(/Calls go to the site east.*Too few instances work here/);
   await expect(copy).toContainText(/127.9.0.1.*eastYes/);
   await expect(row(page, `127.0.0.1:${port}`)).toContainText(/Unhealthy.*Another site.*503/);
   await expectAccessible(page);

@@ -75,15 +75,17 @@ test('the check form sets the timing, and keeps a check that another user saved'
   await expect(setCheck('/', { expectedVersion: 'outdated' })).rejects.toThrow('have changed since they were read');
   await expect(setCheck('/', { metadata: 'muster.check.interval-ms=1' })).rejects.toThrow('from 1000 to 3600000');
 
-  await expect(page.getByLabel('Hold new instances back')).not.toBeChecked();
-  await page.getByLabel('Hide failing instances from clients').check();
+  // The other user's update has omitted the options, which keeps them.
+  await expect(page.getByLabel('Hold new instances back')).toBeChecked();
+  await page.locator('.more-settings summary').click();
+  await page.getByLabel('Hide failing instances from clients').uncheck();
   await page.getByRole('button', { name: 'Save check' }).click();
   await expect
     .poll(() => api('GET', DETAIL, { serviceName }))
-    .toMatchObject({ clusters: [{ metadata: { 'muster.check.hide-failing': 'true' } }] });
+    .not.toMatchObject({ clusters: [{ metadata: { 'muster.check.hide-failing': 'true' } }] });
   await expect(page.getByRole('region', { name: 'What a save changes' }).getByRole('listitem')).toHaveCount(0);
   await page.getByRole('button', { name: 'Restore previous check' }).click();
-  await expect(page.getByLabel('Hide failing instances from clients')).not.toBeChecked();
+  await expect(page.getByLabel('Hide failing instances from clients')).toBeChecked();
 
   await page.getByRole('button', { name: 'English' }).click();
   await expect(page.getByLabel('请求路径（path）')).toHaveValue('/newer');
