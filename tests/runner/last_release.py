@@ -1,7 +1,6 @@
 """Builds the last release, and runs the tests that need it."""
 
 import shutil
-from pathlib import Path
 
 from . import programs
 from .commands import ROOT, TARGET, run
@@ -10,27 +9,7 @@ from .programs import Totals
 # The rolling-upgrade drill starts from this commit.
 LAST_RELEASE = "b7e20847"
 BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
-# Cargo's output for the node, the bundled plugins and their build scripts.
-PROFILE_DIRECTORIES = ("debug", "plugins/wasm32-wasip2/plugin", "plugins/plugin")
 UPGRADE_PROGRAMS = ("clients", "conformance", "cluster", "primary", "production")
-
-
-def copy_dependencies(source: Path, destination: Path) -> None:
-    """Copies the compiled third-party crates to another target directory.
-
-    Two checkouts cannot share a directory: Cargo would take a crate of one for the other's, if the versions are equal.
-    """
-    for profile in PROFILE_DIRECTORIES:
-        for pattern in (".fingerprint/*", "build/*", "deps/lib*.*", "deps/*.d"):
-            for path in (source / profile).glob(pattern):
-                if path.name.startswith(("muster", "libmuster")):
-                    continue
-                copy = destination / path.relative_to(source)
-                copy.parent.mkdir(parents=True, exist_ok=True)
-                if path.is_dir():
-                    shutil.copytree(path, copy, dirs_exist_ok=True)
-                else:
-                    shutil.copy2(path, copy)
 
 
 def build_last_release() -> None:
@@ -42,7 +21,8 @@ def build_last_release() -> None:
     source.mkdir(parents=True, exist_ok=True)
     run("git", "archive", f"--output={source}.tar", LAST_RELEASE)
     run("tar", "-xf", f"{source}.tar", cwd=source)
-    copy_dependencies(TARGET, target)
+    # Its own toolchain may not be installed.
+    shutil.copy(ROOT / "rust-toolchain.toml", source)
     run("cargo", "build", "--locked", cwd=source, env={"CARGO_TARGET_DIR": str(target)})
     shutil.move(target / "debug" / "muster", BINARY)
     shutil.rmtree(target)
