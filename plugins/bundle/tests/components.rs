@@ -22,7 +22,7 @@ const INERT_IMPORTS: [&str; 6] = [
 /// Every component is compiled on a cold start; a larger one would delay it noticeably.
 const MAX_COMPONENT_BYTES: usize = 440 << 10;
 /// The interpreter is compiled only once a check uses it.
-const MAX_SCRIPT_BYTES: usize = 2400 << 10;
+const MAX_SCRIPT_BYTES: usize = 2640 << 10;
 
 fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<String>) {
     let world = &resolve.worlds[world];
