@@ -320,7 +320,7 @@ fn apply_reports_errors_and_partial_failures() {
     let (status, output) = Process::start(command.current_dir(node.directory()), None).finish(DEADLINE);
     assert_eq!(status.code(), Some(1), "{output}");
     for part in
-        ["failed   create instance 127.0.0.5:3306", "skipped  create instance 127.0.0.6", "2 of 4 changes"]
+        ["failed   create instance 127.0.0.5:3306", "failed   create instance 127.0.0.6", "2 of 4 changes"]
     {
         assert!(output.contains(part), "{output}");
     }
