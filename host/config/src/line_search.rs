@@ -18,7 +18,7 @@ const MAX_EXCERPT_CHARS: usize = 160;
 /// Maximum number of keys of a path that are looked for before a content is parsed.
 const MAX_PROBED_KEYS: usize = 8;
 
-/// What a line or a configuration adds to a response besides its text.
+/// The size of a line or a configuration in a response, without its text.
 const BYTES_PER_ITEM: usize = 64;
 
 /// Finds `term`, which is in lower case, ignoring case: as text, or else as a key path.

@@ -1,4 +1,4 @@
-//! Where the calls of a service go. Events, metrics and views all describe this.
+//! The destination of a service's calls. Events, metrics and views all describe this.
 
 use crate::listed::Health;
 use crate::naming::{InstanceQuery, SUBSCRIBER_QUERY, ServiceSnapshot};

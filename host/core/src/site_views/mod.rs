@@ -1,4 +1,4 @@
-//! What operators are told about other sites: where calls go, and which services have nowhere to go.
+//! Reports on other sites: the destinations of calls, and the services without a copy.
 
 mod coverage;
 mod destination;

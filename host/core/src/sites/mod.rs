@@ -38,7 +38,7 @@ pub const SITE_INSTANCE_LIFETIME: Millis = Millis::from_secs(3_600);
 /// Addresses of instances.
 pub type Addresses = BTreeSet<(ArcStr, u16)>;
 
-/// What a site serves of one service.
+/// The instances that a site serves in one service.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SiteService {
     /// The instances that work.
@@ -152,7 +152,7 @@ impl Size {
     }
 }
 
-/// How recent the last listing of a site is.
+/// The freshness of a site's last listing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SiteState {
     /// It is younger than [`LATE_AFTER`].

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// Checks that the node would accept every change after those before it.
 pub(super) async fn admit_services(plans: &[ServicePlan<'_>]) -> Result<(), Failure> {
-    // What the changes so far add to the node's quotas, by the kind of item and the place where it counts.
+    // The quota usage of the changes so far, by kind of item and scope of the quota.
     let mut added = BTreeMap::<_, i32>::new();
     let total = plans.iter().map(|plan| plan.changes.len()).sum();
     let progress = &Progress::counting("Validating", "changes", Some(total));

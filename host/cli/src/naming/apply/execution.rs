@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::cell::{Cell, OnceCell};
 use std::fmt::Display;
 
-/// How to carry out a plan.
+/// Options for executing a plan.
 #[derive(Clone, Copy)]
 pub(super) struct Execution {
     pub(super) dry_run: bool,

@@ -187,7 +187,7 @@ impl Capacity {
     }
 }
 
-/// What this member knows of a service beside its list.
+/// The inputs of a service's capacity, other than its list.
 #[derive(Clone, Copy)]
 pub(in crate::naming) struct CapacityInputs<'a> {
     /// The service's own protection threshold; `None` if protection is off.

@@ -1,4 +1,4 @@
-//! Where the calls of a service would go in an evacuation.
+//! Predicts the effect of an evacuation on a service.
 
 use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;

@@ -98,7 +98,8 @@ impl Company {
             let own = (first..first + SERVICES_PER_PROVIDER)
                 .map(|service| (&*namespace, format!("service-{service}")));
             let metadata = encode(&lasting_metadata(&format!("1.{}", self.draw(("version", index), 4))));
-            let (ip, port) = (address.ip(), address.port());
+            let ip = address.ip();
+            let port = address.port();
             paths.extend(own.chain([("prod", "large".into())]).map(|(namespace, service)| {
                 format!("/v1/ns/instance?namespaceId={namespace}&serviceName={service}&ip={ip}&port={port}&metadata={metadata}")
             }));
@@ -135,7 +136,8 @@ impl Company {
             std::fs::write(path, text)
         };
         for index in 0..self.services * 2 {
-            let (name, keys) = (format!("app-{index}"), 20 + self.draw(("keys", index), 100));
+            let name = format!("app-{index}");
+            let keys = 20 + self.draw(("keys", index), 100);
             let path = format!("APP{}/{name}.yaml", index % GROUPS);
             write(&format!("configs/{path}"), &self.content(&name, 1, keys))?;
             write(&format!("changed/{path}"), &self.content(&name, 2, keys))?;

@@ -80,7 +80,8 @@ pub(super) async fn run(context: &mut Context, options: &CommandOptions) -> anyh
 
 async fn measure(context: &Context, company: Company, rows: &[Row]) -> anyhow::Result<Vec<Cost>> {
     report::print(&format!("\nMeasuring a company of {} services.", grouped(company.services)))?;
-    let (directory, files) = (temp_dir()?, temp_dir()?);
+    let directory = temp_dir()?;
+    let files = temp_dir()?;
     let password = directory.path().join("password");
     std::fs::write(&password, PASSWORD)?;
     let settings = format!(
@@ -113,7 +114,8 @@ impl Stage<'_> {
         let token = self.company.tokens.get(user).context("no such user")?;
         let expand = |text: &str| text.replace("{instance}", &self.company.instance.to_string());
         let count_probes = || self.company.targets.iter().map(Listener::accepted).sum::<usize>();
-        let (probes, start) = (count_probes(), CpuTime::now(self.node.process.id())?);
+        let probes = count_probes();
+        let start = CpuTime::now(self.node.process.id())?;
         let (own_cpu, runs) = match &row.step {
             Step::Command(line) => {
                 (block_in_place(|| self.run_command(&expand(line), token, row.exit_code))?, 1)

@@ -1,4 +1,4 @@
-//! What a snapshot holds of other sites.
+//! The instances of other sites in a snapshot.
 
 use super::ServiceSnapshot;
 use crate::instance_list::InstanceList;
@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 pub struct SiteInstances {
     /// The name of the site.
     pub site: ArcStr,
-    /// How recent its last listing is.
+    /// The freshness of its last listing.
     pub state: SiteState,
     /// The instances as the site has listed them.
     pub copies: SiteService,
