@@ -20,6 +20,8 @@ use tokio::time::Instant;
 pub(super) const QUEUE_CAPACITY: usize = 4_096;
 /// Maximum number of steps in one iteration of the loop.
 const MAX_BATCH_STEPS: usize = 256;
+/// An iteration that holds the state for longer is counted as slow.
+const SLOW_HOLD_MICROS: u64 = 10_000;
 
 /// An operation on the naming state.
 pub(super) trait NamingWork: Send {
@@ -41,6 +43,7 @@ pub(super) struct NamingExecutor {
     reschedule: Notify,
     /// The longest time for which an iteration held the state, in microseconds.
     longest_hold: AtomicU64,
+    slow_holds: AtomicU64,
 }
 
 /// Who runs an iteration.
@@ -108,9 +111,17 @@ impl NamingExecutor {
         Duration::from_micros(self.longest_hold.load(Ordering::Relaxed))
     }
 
+    /// Returns the number of iterations that held the state for over 10 ms.
+    pub(super) fn slow_holds(&self) -> u64 {
+        self.slow_holds.load(Ordering::Relaxed)
+    }
+
     fn record_hold(&self, since: Instant) {
         let micros = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.longest_hold.fetch_max(micros, Ordering::Relaxed);
+        if micros > SLOW_HOLD_MICROS {
+            self.slow_holds.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Runs `work` inline, unless the state is locked.
@@ -282,6 +293,14 @@ mod tests {
 
         tasks.drain(Instant::now() + Duration::from_secs(60)).await.unwrap();
         assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has stopped");
+    }
+
+    #[test]
+    fn a_hold_of_over_ten_milliseconds_is_counted() {
+        let executor = NamingExecutor::default();
+        executor.record_hold(Instant::now() + Duration::from_secs(60));
+        executor.record_hold(Instant::now() - Duration::from_millis(11));
+        assert_eq!(executor.slow_holds(), 1);
     }
 
     #[tokio::test]

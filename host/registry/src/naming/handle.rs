@@ -155,6 +155,11 @@ impl NamingHandle {
         self.requests.executor.longest_hold()
     }
 
+    /// Returns how often one step, or one batch of steps, has kept all others waiting for over 10 ms.
+    pub fn slow_steps(&self) -> u64 {
+        self.requests.executor.slow_holds()
+    }
+
     /// Returns the registrations that this node refused.
     pub fn refusals(&self) -> &RefusalLog {
         &self.refusals

@@ -74,6 +74,8 @@ metrics! { CURRENT:
     LONGEST_STEP = Gauge "muster_naming_longest_step_seconds" []
         "Longest time since the start for which one step of the registry delayed all registrations and \
          heartbeats";
+    SLOW_STEPS = Counter "muster_naming_slow_steps_total" []
+        "Steps of the registry that delayed all registrations and heartbeats for over 10 ms";
     LAST_KNOWN = Gauge "muster_remembered_instances" []
         "Instances that are retained from before a restart or copied from another registry, and have not \
          registered yet";

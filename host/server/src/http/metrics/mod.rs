@@ -124,6 +124,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         }
     }
     scrape.add_single(&all::LONGEST_STEP, naming.longest_step().as_secs_f64());
+    scrape.add_single(&all::SLOW_STEPS, naming.slow_steps());
     if let Some(health) = health {
         health.write(&mut scrape);
     }
