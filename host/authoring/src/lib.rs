@@ -32,6 +32,7 @@ mod watch;
 mod wit;
 
 pub use probe::{ProbeRunArgs, probe};
+pub use project::user_cache;
 pub use run::PluginRunArgs;
 pub use sources::check_build;
 

@@ -109,7 +109,8 @@ pub(super) fn root_of(component: &Path) -> Option<PathBuf> {
     (dist.ends_with("dist") && root.join(MANIFEST).is_file()).then(|| root.to_owned())
 }
 
-pub(super) fn user_cache() -> Option<PathBuf> {
+/// Returns the directory in which the commands of this user keep compiled plugins.
+pub fn user_cache() -> Option<PathBuf> {
     user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))
 }
 

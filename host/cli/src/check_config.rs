@@ -1,4 +1,4 @@
-//! `muster check-config`: validates the settings without opening a port or writing a file.
+//! `muster check-config`: validates the settings without opening a port or changing the node's files.
 
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
@@ -12,7 +12,7 @@ use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{PluginHost, PluginHostOptions};
 use serde_json::json;
-use std::path::Path;
+use std::path::{self, Path, PathBuf};
 
 /// Messages about the settings.
 #[derive(Default)]
@@ -78,11 +78,17 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     Ok(())
 }
 
+/// Returns the user's cache of compiled plugins, unless it is in the data directory. That is often the home of
+/// the node's user, and `muster restore` needs it empty.
+fn user_cache(settings: &Settings) -> Option<PathBuf> {
+    let data_dir = path::absolute(&settings.node.data_dir).ok()?;
+    muster_authoring::user_cache().filter(|cache| !cache.starts_with(data_dir))
+}
+
 /// Validates the plugins, then the named checks, filters and member lookup if the plugins and secrets loaded.
 async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, findings: &mut Findings) {
     let _progress = crate::Progress::start("Checking the plugins");
-    // Compile without a cache: this command must not write to the node's.
-    let options = PluginHostOptions { cache_dir: None, ..plugins::host_options(settings) };
+    let options = PluginHostOptions { cache_dir: user_cache(settings), ..plugins::host_options(settings) };
     let Some(host) = findings.record(PluginHost::new(options)) else { return };
     let Some(PluginSelection { components, skipped: skipped_files, lookup_file, .. }) =
         findings.record(PluginSelection::from_settings(settings))

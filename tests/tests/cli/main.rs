@@ -76,6 +76,22 @@ fn valid_settings_and_the_reference_file_pass() {
 }
 
 #[test]
+fn check_config_keeps_compiled_plugins_in_the_cache_of_the_user_but_never_in_the_data_directory() {
+    let dir = TempDir::with_prefix("muster-cli-").unwrap();
+    let file = dir.path().join("muster.toml");
+    std::fs::write(&file, "[[validator]]\nplugin = 'json-schema'\nrules = 'SCHEMAS/{data-id}.json'\n")
+        .unwrap();
+    for home in ["user", "data"] {
+        let mut command = Command::new(binary());
+        command.env_remove("XDG_CACHE_HOME").env("HOME", dir.path().join(home));
+        run(command.current_dir(dir.path()).args(["check-config", "muster.toml"]), DEADLINE);
+    }
+    let mut cached = std::fs::read_dir(dir.path().join("user/.cache/muster/compiled")).unwrap();
+    assert!(cached.any(|entry| entry.unwrap().path().extension().is_some_and(|text| text == "cwasm")));
+    assert!(!dir.path().join("data").exists());
+}
+
+#[test]
 fn invalid_settings_errors_name_the_key() {
     for (text, key) in [
         ("[http]\nbnd = \"127.0.0.1:1\"\n", "bnd"),
