@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 
 /// Requested page size of the service list; the node may return less.
 const PAGE_SIZE: usize = 10_000;
-/// No longer part of a pattern is sent to the node, which limits the length of a search.
-const MAX_SEARCHED_BYTES: usize = 128;
+/// No more of a pattern is sent to the node, which limits the length of a search.
+const MAX_SEARCHED_CHARS: usize = 100;
 
 /// One service. Its summary is missing if it was created or removed between the two requests.
 struct Row {
@@ -125,16 +125,26 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
 }
 
 /// Returns the services that match `pattern`, and perhaps others.
+/// Converts a wildcard pattern to the regular expression that Nacos's list takes.
+fn name_expression(pattern: &str) -> Option<String> {
+    let convert = |character: char| match character {
+        '*' => ".*".to_owned(),
+        _ if character.is_ascii_alphanumeric() => character.to_string(),
+        _ => format!(r"\x{{{:x}}}", u32::from(character)),
+    };
+    let mut characters = pattern.chars();
+    let start: String = characters.by_ref().take(MAX_SEARCHED_CHARS).map(convert).collect();
+    let end = if characters.next().is_none() { "$" } else { "" };
+    (!WildcardPattern::wildcard(pattern).matches_all()).then(|| format!("(?s)^{start}{end}"))
+}
+
 async fn fetch(scope: &ScopeArgs, pattern: &str) -> Result<Vec<Row>, Failure> {
     let namespace = scope.namespace_id().await?;
-    // Nacos's list takes a regular expression, in which these characters stand for themselves.
-    let parts = pattern.split(|character: char| !character.is_alphanumeric() && !"-_".contains(character));
-    let longest_part = parts.filter(|part| part.len() <= MAX_SEARCHED_BYTES).max_by_key(|part| part.len());
     let mut items = Vec::new();
     for page in 1.. {
         let request = ListNacosServices {
             namespace_id: Some(namespace.clone()),
-            service_name_param: longest_part.map(str::to_owned),
+            service_name_param: name_expression(pattern),
             page_no: Some(page),
             page_size: Some(PAGE_SIZE),
             ..ListNacosServices::default()
