@@ -1,5 +1,6 @@
-//! Several requests about services in one.
+//! Several requests in one.
 
+use crate::configs::GetConfigState;
 use crate::naming::{
     CreateService, DeregisterInstance, GetServiceState, PatchInstance, RegisterInstance, RemoveCheck,
     UpdateService, UpdateServiceCluster, ValidateCheck, ValidateServiceChange,
@@ -18,6 +19,8 @@ routes! {
         input = Input::Json;
     WriteBatch: Post "/v3/admin/muster/services/batch/write", Write Services => Vec<Option<BatchedResponse>>,
         input = Input::Json;
+    ConfigReadBatch: Post "/v3/admin/muster/configs/batch/read", Read Configs => Vec<Option<BatchedResponse>>,
+        input = Input::Json;
 }
 
 types! {
@@ -32,6 +35,11 @@ types! {
     /// limits and audit entry. A response is `null` if the request must be sent alone: the node has run out
     /// of time before it, or the result of a query or test exceeds 64 KiB.
     pub struct WriteBatch(pub Batch);
+
+    /// Get the versions and contents of several configurations in one request.
+    ///
+    /// It works like a batch of writes to services.
+    pub struct ConfigReadBatch(pub Batch);
 
     #[serde(deny_unknown_fields)]
     pub struct Batch {
@@ -59,23 +67,23 @@ types! {
 
 /// Returns the path of the batch that takes a route, if any does.
 pub fn batch_path(method: &str, path: &str) -> Option<&'static str> {
-    const fn of<R: Route>() -> (Method, &'static str, bool) {
-        use muster_core::access::{AccessRequirement, Action};
-        (R::METHOD, R::PATH, matches!(R::ACCESS, AccessRequirement::Permission(Action::Write, _)))
+    const fn of<R: Route, B: Route>() -> (Method, &'static str, &'static str) {
+        (R::METHOD, R::PATH, B::PATH)
     }
-    const BATCHED: [(Method, &str, bool); 11] = [
-        of::<GetServiceState>(),
-        of::<ValidateServiceChange>(),
-        of::<ValidateCheck>(),
-        of::<TestCheck>(),
-        of::<CreateService>(),
-        of::<UpdateService>(),
-        of::<UpdateServiceCluster>(),
-        of::<RemoveCheck>(),
-        of::<RegisterInstance>(),
-        of::<PatchInstance>(),
-        of::<DeregisterInstance>(),
+    const BATCHED: [(Method, &str, &str); 12] = [
+        of::<GetServiceState, ReadBatch>(),
+        of::<ValidateServiceChange, ReadBatch>(),
+        of::<ValidateCheck, ReadBatch>(),
+        of::<TestCheck, WriteBatch>(),
+        of::<CreateService, WriteBatch>(),
+        of::<UpdateService, WriteBatch>(),
+        of::<UpdateServiceCluster, WriteBatch>(),
+        of::<RemoveCheck, WriteBatch>(),
+        of::<RegisterInstance, WriteBatch>(),
+        of::<PatchInstance, WriteBatch>(),
+        of::<DeregisterInstance, WriteBatch>(),
+        of::<GetConfigState, ConfigReadBatch>(),
     ];
-    let (.., is_write) = BATCHED.iter().find(|route| (route.0.as_str(), route.1) == (method, path))?;
-    Some(if *is_write { WriteBatch::PATH } else { ReadBatch::PATH })
+    let (.., batch) = BATCHED.iter().find(|route| (route.0.as_str(), route.1) == (method, path))?;
+    Some(batch)
 }

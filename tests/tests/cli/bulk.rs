@@ -6,12 +6,14 @@ use super::naming::{exits, json, prints, unchecked, write};
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::{Process, run};
+use muster_tests::proxy::Proxy;
 use muster_tests::requests::register;
 use muster_tests::target::HttpTarget;
 use muster_tests::{Config, Node, Request};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Returns the number of requests to a route that the node has served.
 fn requests(node: &Node, route: &str) -> f64 {
@@ -106,7 +108,32 @@ fn a_large_directory_is_applied_checked_and_searched_in_few_requests() {
 }
 
 #[test]
-fn stored_contents_are_checked_and_searched_only_for_their_readers() {
+fn updates_read_the_stored_contents_in_batches() {
+    let node = Node::start();
+    let group = node.directory().join("files/G");
+    fs::create_dir_all(&group).unwrap();
+    let write_files = |version: u8| {
+        for index in 0..300 {
+            fs::write(group.join(format!("{index}.txt")), format!("{index} v{version}\n")).unwrap();
+        }
+        // A batch leaves out a response of this size.
+        fs::write(group.join("large.txt"), format!("large v{version}\n{}", "line\n".repeat(20_000))).unwrap();
+    };
+    write_files(1);
+    prints(&node, 0, "config apply files", "301 changes made");
+    write_files(2);
+    let plan = exits(&node, 0, "config apply files --dry-run");
+    for name in (0..300).map(|index| index.to_string()).chain(["large".into()]) {
+        assert!(plan.contains(&format!("-{name} v1\n+{name} v2\n")), "{name}: {plan}");
+    }
+    assert_eq!(requests(&node, "/v3/admin/muster/configs/batch/read"), 2.0);
+    assert_eq!(requests(&node, "/v3/admin/muster/config"), 302.0, "only the large one is read again");
+    prints(&node, 0, "config apply files", "301 changes made");
+    assert_eq!(json(&node, "config history 299.txt -g G").as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn stored_contents_are_read_checked_and_searched_only_for_their_readers() {
     let node = start_with_auth(Config::new());
     let admin = UserSession::admin(&node);
     for name in ["own", "other"] {
@@ -123,6 +150,11 @@ fn stored_contents_are_checked_and_searched_only_for_their_readers() {
         let reply = node.send(&request.json(&json!({"configs": [{"groupName": "G", "dataId": name}]})));
         assert_eq!(reply.status, status, "{}", reply.body);
     }
+    let read = |name: &str| json!({"method": "GET", "path": "/v3/admin/muster/config", "params": format!("groupName=G&dataId={name}")});
+    let request = Request::new("POST", "/nacos/v3/admin/muster/configs/batch/read");
+    let request = request.header("Authorization", &format!("Bearer {}", user.token));
+    let responses = node.send(&request.json(&json!({"requests": [read("own"), read("other")]}))).data();
+    assert_eq!([&responses[0]["status"], &responses[1]["status"]], [200, 403], "{responses}");
 }
 
 #[test]
@@ -151,6 +183,29 @@ fn a_command_about_one_instance_reads_only_that() {
     assert_eq!(json!([state["instances"][0]["port"], state["instances"][1]]), json!([8, null]));
     prints(&node, 0, "instance disable web 127.0.0.1:80", "Disabled");
     assert_eq!(json(&node, "instance show web 127.0.0.1:80")["enabled"], false);
+}
+
+#[test]
+fn a_list_of_one_service_reads_no_similar_names() {
+    static NAMES_SENT: AtomicUsize = AtomicUsize::new(0);
+    let node = Node::start();
+    let long = "com.shop.".repeat(20);
+    let similar =
+        ["providers:com.shop.Cart::2", "providers:com-shop-Cart::", "old-providers:com.shop.Cart::"];
+    for name in ["providers:com.shop.Cart::", &long].into_iter().chain(similar) {
+        register(&node.http(), name, "127.0.0.1", 80, "");
+    }
+    let proxy = Proxy::for_clients(node.port());
+    proxy.rewrite_responses(Some(|data| {
+        NAMES_SENT.fetch_add(String::from_utf8_lossy(data).matches("ipCount").count(), Ordering::Relaxed);
+    }));
+    let server = format!("http://127.0.0.1:{}", proxy.port());
+    for (pattern, count) in [("providers:com.shop.Cart::", 1), ("*.Cart::", 2), (&long, 1), ("*", 5)] {
+        let arguments = ["service", "list", pattern, "--server", &server];
+        let output = run(Command::new(binary()).args(arguments), DEADLINE);
+        assert_eq!(output.matches("DEFAULT_GROUP").count(), count, "{output}");
+        assert_eq!(NAMES_SENT.swap(0, Ordering::Relaxed), count, "{pattern}");
+    }
 }
 
 #[test]

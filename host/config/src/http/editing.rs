@@ -7,6 +7,7 @@ use super::review::beta_rule;
 use super::{Call, ConfigHttpState, common, content, releases};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
+use muster_api::batch::ConfigReadBatch;
 use muster_api::configs::{
     self as api, ConfigAudience, ConfigChange, ConfigChanges, ConfigListener, ConfigListenerClient,
     ConfigOperation, ConfigRevision, ConfigState, GetConfigAudience, GetConfigState, ListConfigChanges,
@@ -16,7 +17,7 @@ use muster_cluster::missing_members;
 use muster_core::config::{
     Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, check,
 };
-use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, reply, respond};
+use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, RouteHandler, V3, reply, respond};
 use muster_protocols::{async_handler, route};
 use std::collections::HashMap;
 
@@ -26,6 +27,7 @@ const MAX_HISTORY_LIMIT: usize = 5_000;
 /// The handlers read the key as Nacos's routes do, which authorizes it before other parameters are validated.
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<GetConfigState>(V3, async_handler!(state));
+    table.route::<ConfigReadBatch>(V3, RouteHandler::Batch);
     route!(table, V3, untyped ListConfigChanges => async history);
     table.route::<GetConfigAudience>(V3, async_handler!(audience));
 }

@@ -7,6 +7,7 @@ use crate::config::{ScopeArgs, list};
 use crate::output::{count, date};
 use crate::{Failure, Progress};
 use futures_util::{StreamExt, stream};
+use muster_api::batch::MAX_BATCH_REQUESTS;
 use muster_api::common::{ConfigParams, Verbatim};
 use muster_api::configs::{ChangeEdit, ConfigState, ConfigSummary, EditAction};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
@@ -19,8 +20,6 @@ use std::time::Duration;
 
 /// After this time, a difference is no longer the shortest one.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
-
-const CONCURRENT_READS: usize = 16;
 
 /// A configuration that differs from the directory.
 pub(super) struct Change {
@@ -66,21 +65,19 @@ pub(super) async fn plan(
         .collect();
     let progress = Progress::counting("Comparing", "configurations", Some(candidates.len()));
     let listed: BTreeSet<_> = summaries.iter().map(|one| (&one.group_name, &one.data_id)).collect();
+    let server = &scope.server.batching();
     let reads = candidates.into_iter().map(|(key, file)| {
         let exists = stored.contains_key(&key) || listed.contains(&(&key.0, &key.1));
         let new_type = new_types.get(&key).copied();
         let config =
             ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name: key.0, data_id: key.1 };
         async move {
-            let state = if exists {
-                read_state(&scope.server, config.clone()).await
-            } else {
-                Ok(ConfigState::default())
-            };
+            let state =
+                if exists { read_state(server, config.clone()).await } else { Ok(ConfigState::default()) };
             (config, file, new_type, state)
         }
     });
-    let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+    let mut reads = stream::iter(reads).buffered(MAX_BATCH_REQUESTS);
 
     let mut changes = Vec::new();
     while let Some((config, mut file, new_type, state)) = reads.next().await {
