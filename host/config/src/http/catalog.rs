@@ -69,11 +69,8 @@ async fn readable(
     let index = Arc::clone(call.app.configs.index());
     let principal = call.principal.clone();
     offload_if(is_large(index.len(), 0), move || {
-        let mut all = index.find_all(|_| true);
-        all.retain(|(key, config)| {
-            main_version(config).is_some_and(|version| predicate(key, version))
-                && principal.allows(Action::Read, &key.into())
-        });
+        let mut all = index.find_all(|key| principal.allows(Action::Read, &key.into()));
+        all.retain(|(key, config)| main_version(config).is_some_and(|version| predicate(key, version)));
         all
     })
     .await
