@@ -3,35 +3,50 @@
 //! One invalid name makes Prometheus reject the whole list, and names that begin with `__` control the
 //! scrape, so an instance must not be able to produce either.
 
+use muster_core::Metadata;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{HashMap, HashSet};
 
-/// Returns one label for each pair. A key that is a valid name keeps it. If converted keys collide, the later
-/// ones get the suffixes `_2`, `_3` and so on.
-pub(super) fn from_metadata<'a>(
-    pairs: impl Iterator<Item = (&'a str, &'a str)>,
-) -> BTreeMap<Cow<'a, str>, &'a str> {
-    let mut labels = BTreeMap::new();
-    let mut converted = Vec::new();
-    for (key, value) in pairs {
-        if is_allowed(key) {
-            labels.insert(Cow::Borrowed(key), value);
-        } else {
-            converted.push((convert(key), value));
+/// The label names of the latest metadata. The next instance mostly has the same keys.
+#[derive(Default)]
+pub(super) struct LabelNames<'a> {
+    keys: Vec<&'a str>,
+    names: Vec<Cow<'a, str>>,
+}
+
+impl<'a> LabelNames<'a> {
+    /// Returns one name for each key of `metadata`, in their order.
+    pub(super) fn of(&mut self, metadata: &'a Metadata) -> &[Cow<'a, str>] {
+        let keys = || metadata.iter().map(|(key, _)| key);
+        if !keys().eq(self.keys.iter().copied()) {
+            self.keys = keys().collect();
+            self.names = names(&self.keys);
         }
+        &self.names
     }
+}
+
+/// Returns one name for each key. A key that is a valid name keeps it. If converted keys collide, the later
+/// ones get the suffixes `_2`, `_3` and so on.
+fn names<'a>(keys: &[&'a str]) -> Vec<Cow<'a, str>> {
+    let mut taken: HashSet<_> =
+        keys.iter().copied().filter(|key| is_allowed(key)).map(Cow::Borrowed).collect();
     let mut last_suffixes = HashMap::<String, usize>::new();
-    for (base, value) in converted {
+    let name_of = |&key: &&'a str| {
+        if is_allowed(key) {
+            return Cow::Borrowed(key);
+        }
+        let base = convert(key);
         let mut name = base.clone();
-        while labels.contains_key(name.as_str()) {
+        while !taken.insert(Cow::Owned(name.clone())) {
             let suffix = last_suffixes.entry(base.clone()).or_insert(1);
             *suffix += 1;
             // The base may be `_`, which must not become `__2`.
             name = format!("{}_{suffix}", base.strip_suffix('_').unwrap_or(&base));
         }
-        labels.insert(Cow::Owned(name), value);
-    }
-    labels
+        Cow::Owned(name)
+    };
+    keys.iter().map(name_of).collect()
 }
 
 fn is_allowed(name: &str) -> bool {
@@ -63,11 +78,21 @@ mod tests {
         let pairs = alphabet.iter().flat_map(|first| alphabet.map(|second| format!("{first}{second}")));
         let keys: std::collections::BTreeSet<String> =
             pairs.flat_map(|start| alphabet.map(|last| format!("{start}{last}"))).collect();
-        let labels = from_metadata(keys.iter().map(|key| (&**key, &**key)));
-        assert_eq!(labels.len(), keys.len());
-        for (name, key) in labels {
-            assert!(is_allowed(&name), "{key} became {name}");
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        let names = names(&keys);
+        assert_eq!(names.iter().collect::<HashSet<_>>().len(), keys.len());
+        for (name, key) in names.iter().zip(keys) {
+            assert!(is_allowed(name), "{key} became {name}");
             assert_eq!(name == key, is_allowed(key), "{key} became {name}");
         }
+    }
+
+    #[test]
+    fn names_follow_the_keys_of_each_instance() {
+        let all: [Metadata; 4] = [&["a.b", "a_b"][..], &["a.b"], &["a.b", "c"], &[]]
+            .map(|keys| keys.iter().map(|key| (key, "1")).collect());
+        let mut names = LabelNames::default();
+        let found = all.each_ref().map(|metadata| names.of(metadata).join(" "));
+        assert_eq!(found, ["a_b_2 a_b", "a_b", "a_b c", ""]);
     }
 }
