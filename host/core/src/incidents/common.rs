@@ -4,12 +4,13 @@
 
 use super::incident::{CommonTraits, MAX_LISTED};
 use super::situation::ServiceSituation;
+use super::traits::{Trait, TraitId, TraitMap, TraitTable};
 use crate::events::InstanceOutage;
 use crate::hash::{HashMap, HashSet};
 use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::Metadata;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ptr;
 
 /// A trait that working instances have too stands out only if chance explains it less often than this.
 const MAX_CHANCE: f64 = 0.001;
@@ -20,22 +21,6 @@ pub(super) const MIN_HOST_PROCESSES: usize = 3;
 /// A trait is exclusive if this many failed instances have it for each working one.
 const EXCLUSIVE_RATIO: usize = 10;
 const MAX_METADATA_PAIRS: usize = 3;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Trait<'a> {
-    Cluster(&'a str),
-    Metadata(&'a str, &'a str),
-}
-
-/// Leaves out the keys that the node writes, which follow from a failure.
-fn traits<'a>(cluster: &'a str, metadata: &'a Metadata) -> impl Iterator<Item = Trait<'a>> {
-    let registered = metadata.iter().filter(|(key, _)| !key.starts_with("muster."));
-    registered.map(|(key, value)| Trait::Metadata(key, value)).chain([Trait::Cluster(cluster)])
-}
-
-fn traits_of(outage: &InstanceOutage) -> impl Iterator<Item = Trait<'_>> {
-    traits(&outage.address.cluster, &outage.metadata)
-}
 
 pub(super) fn processes(outages: &[&InstanceOutage]) -> usize {
     outages.iter().map(|one| (&one.address.ip, one.address.port)).collect::<HashSet<_>>().len()
@@ -60,9 +45,9 @@ fn tail_bound(rate: f64, hit: usize, spared: usize) -> f64 {
 
 /// The working instances of a service that has outages.
 #[derive(Default)]
-struct Survivors<'a> {
+struct Survivors {
     count: usize,
-    by_trait: HashMap<Trait<'a>, usize>,
+    by_trait: TraitMap<usize>,
 }
 
 /// The working instances that a reader may see.
@@ -70,26 +55,42 @@ struct Survivors<'a> {
 pub(super) struct Baseline<'a> {
     total: usize,
     by_host: HashMap<&'a str, usize>,
-    survivors: ServiceMap<Survivors<'a>>,
+    survivors: ServiceMap<Survivors>,
+    traits: TraitTable<'a>,
+    outage_traits: HashMap<*const InstanceOutage, Box<[TraitId]>>,
 }
 
 impl<'a> Baseline<'a> {
     pub(super) fn new(services: &[&'a ServiceSituation]) -> Self {
         let mut baseline = Self::default();
-        for service in services {
-            for instance in service.working() {
-                baseline.total += 1;
-                *baseline.by_host.entry(&instance.ip).or_default() += 1;
-                if service.has_failures_or_losses() {
-                    let survivors = baseline.survivors.entry(service.snapshot.key.clone()).or_default();
-                    survivors.count += 1;
-                    for one in traits(&instance.cluster, &instance.metadata) {
-                        *survivors.by_trait.entry(one).or_default() += 1;
-                    }
+        services.iter().for_each(|service| baseline.add(service));
+        baseline
+    }
+
+    fn add(&mut self, service: &'a ServiceSituation) {
+        let mut survivors = service.has_failures_or_losses().then(Survivors::default);
+        for instance in service.working() {
+            self.total += 1;
+            *self.by_host.entry(&instance.ip).or_default() += 1;
+            if let Some(Survivors { count, by_trait }) = &mut survivors {
+                *count += 1;
+                let traits = self.traits.add(&instance.cluster, &instance.metadata);
+                if by_trait.is_empty() {
+                    by_trait.reserve(traits.len());
                 }
+                traits.iter().for_each(|id| *by_trait.entry(*id).or_default() += 1);
             }
         }
-        baseline
+        self.survivors.extend(survivors.map(|survivors| (service.snapshot.key.clone(), survivors)));
+        for outage in service.outages.iter().chain(&service.replaced) {
+            let traits = self.traits.add(&outage.address.cluster, &outage.metadata);
+            self.outage_traits.insert(ptr::from_ref(outage), traits.into());
+        }
+    }
+
+    /// Returns the traits of an outage of one of the services.
+    fn traits_of(&self, outage: &'a InstanceOutage) -> &[TraitId] {
+        self.outage_traits.get(&ptr::from_ref(outage)).map_or(&[], |traits| traits)
     }
 
     /// Returns the number of working instances of a service that has outages.
@@ -106,7 +107,7 @@ impl<'a> Baseline<'a> {
         let best = self.notable_traits(outages).into_iter().next();
         let wider = best.filter(|(_, count)| !is_most(on_hosts, *count));
         let belongs = |outage: &mut &'a InstanceOutage| match wider {
-            Some((wanted, _)) => traits_of(outage).any(|one| one == wanted),
+            Some((wanted, _)) => self.traits_of(outage).contains(&wanted),
             None => is_on_hosts(outage),
         };
         outages.extract_if(.., belongs).collect()
@@ -121,7 +122,7 @@ impl<'a> Baseline<'a> {
             common.hosts = hosts.into_iter().take(MAX_LISTED).map(str::to_owned).collect();
         }
         for (one, _) in self.notable_traits(outages).into_iter().filter(|(_, all)| *all == outages.len()) {
-            match one {
+            match self.traits.get(one) {
                 Trait::Cluster(name) => common.cluster = Some(name.to_owned()),
                 Trait::Metadata(key, value) if common.metadata.len() < MAX_METADATA_PAIRS => {
                     common.metadata.insert(key.to_owned(), value.to_owned());
@@ -153,7 +154,7 @@ impl<'a> Baseline<'a> {
             && let Some(&(wanted, _)) = self.notable_traits(&on_shared).first()
         {
             // Such an address counts only with the trait of the shared hosts, such as their zone.
-            unshared.retain(|(_, down)| down.iter().all(|outage| traits_of(outage).any(|one| one == wanted)));
+            unshared.retain(|(_, down)| down.iter().all(|outage| self.traits_of(outage).contains(&wanted)));
             hosts.extend(unshared);
         }
         hosts.into_keys().collect()
@@ -161,10 +162,10 @@ impl<'a> Baseline<'a> {
 
     /// Returns the traits that stand out, with their numbers of outages, most first. They are compared within
     /// the affected services: otherwise, any trait of those services would stand out.
-    fn notable_traits(&self, outages: &[&'a InstanceOutage]) -> Vec<(Trait<'a>, usize)> {
-        let mut candidates = HashMap::<Trait<'a>, (Vec<&InstanceOutage>, usize)>::default();
+    fn notable_traits(&self, outages: &[&'a InstanceOutage]) -> Vec<(TraitId, usize)> {
+        let mut candidates = TraitMap::<(Vec<&InstanceOutage>, usize)>::default();
         for outage in outages {
-            traits_of(outage).for_each(|one| candidates.entry(one).or_default().0.push(outage));
+            self.traits_of(outage).iter().for_each(|one| candidates.entry(*one).or_default().0.push(outage));
         }
         candidates.retain(|_, (down, _)| down.len() > 1);
         let services: HashSet<_> = outages.iter().map(|outage| &outage.service).collect();
@@ -182,9 +183,12 @@ impl<'a> Baseline<'a> {
             }
         }
         let stands_out = |down: &[&InstanceOutage], working: usize| {
+            if working * 2 > peers {
+                return false;
+            }
             let comparable: Vec<_> =
                 down.iter().copied().filter(|outage| self.working(&outage.service) > 0).collect();
-            if working * 2 > peers || comparable.len() * 2 < down.len() {
+            if comparable.len() * 2 < down.len() {
                 return false;
             }
             let evidence = processes(&comparable);
@@ -200,7 +204,7 @@ impl<'a> Baseline<'a> {
         };
         let notable = candidates.into_iter().filter(|(_, (down, working))| stands_out(down, *working));
         let mut notable: Vec<_> = notable.map(|(one, (down, _))| (one, down.len())).collect();
-        notable.sort_by_key(|(one, count)| (Reverse(*count), *one));
+        notable.sort_by_key(|(one, count)| (Reverse(*count), self.traits.get(*one)));
         notable
     }
 }

@@ -13,6 +13,7 @@ mod replaced;
 mod situation;
 #[cfg(test)]
 mod tests;
+mod traits;
 
 pub use changes::{ChangeHistory, ChangeKind, ChangeSearch, PrecedingChange};
 pub use grouping::{Grouping, group};
