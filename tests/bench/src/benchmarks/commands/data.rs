@@ -3,8 +3,10 @@
 use crate::check_target::{self, ADDRESSES, Listener, Protocol};
 use crate::http1::fetch;
 use crate::load::{self, Load};
+use crate::metrics::Metrics;
 use crate::process::Server;
 use crate::requests::{encode, lasting_metadata, request};
+use crate::wait::eventually;
 use anyhow::Context;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -19,6 +21,11 @@ pub(super) const PASSWORD: &str = "only-for-the-benchmark";
 const SERVICES_PER_PROVIDER: usize = 10;
 const GROUPS: usize = 20;
 const FEW_RULES: usize = 5;
+/// One of this many providers fails in an outage.
+const FAILING_SHARE: usize = 5;
+/// Makes an instance unhealthy after a second without heartbeats, and keeps it listed.
+const SHORT_LIVED_METADATA: &str = r#"{"version":"2.0","zone":"az-1","preserved.heart.beat.interval":"500",
+    "preserved.heart.beat.timeout":"1000","preserved.ip.delete.timeout":"7200000"}"#;
 
 /// A company of `services` services, and twice as many configurations.
 #[derive(Clone, Copy)]
@@ -31,8 +38,7 @@ pub(super) struct Company {
 pub(super) struct Started {
     /// By user.
     pub(super) tokens: BTreeMap<&'static str, String>,
-    /// The address of the first provider.
-    pub(super) instance: SocketAddr,
+    pub(super) providers: Vec<SocketAddr>,
     pub(super) targets: Vec<Listener>,
 }
 
@@ -45,6 +51,11 @@ async fn log_in(node: &Server, user: &str) -> anyhow::Result<String> {
     let login = request("POST", &format!("/nacos/v1/auth/login?username={user}&password={PASSWORD}"));
     let response: serde_json::Value = serde_json::from_slice(&fetch(node.http, &login).await?)?;
     Ok(response["accessToken"].as_str().context("a login has returned no token")?.to_owned())
+}
+
+async fn post_all(node: &Server, token: &str, paths: &[String]) -> anyhow::Result<()> {
+    let requests = paths.iter().map(|path| with_token("POST", path, token)).collect();
+    Load::new(node, load::Protocol::Http, 1 + paths.len() / 400, requests, "ok").send_all().await.map(drop)
 }
 
 impl Company {
@@ -68,26 +79,53 @@ impl Company {
         }
         let providers = targets.iter().flat_map(|target| check_target::addresses(target.address.port()));
         let providers: Vec<_> = providers.take(self.services / 2).collect();
-        let send = async |paths: Vec<String>, expected| {
-            let requests = paths.iter().map(|path| with_token("POST", path, &token)).collect();
-            Load::new(node, load::Protocol::Http, 1 + paths.len() / 400, requests, expected).send_all().await
-        };
-        send(self.registrations(&providers), "ok").await?;
+        let metadata = |index| Some(lasting_metadata(&format!("1.{}", self.draw(("version", index), 4))));
+        post_all(node, &token, &self.registrations(&providers, metadata)).await?;
         let mut tokens = BTreeMap::new();
         for (user, rules) in [("few", FEW_RULES), ("many", self.services / 10)] {
-            send(vec![format!("/v1/auth/users?username={user}&password={PASSWORD}")], "ok").await?;
-            send(self.grants(user, rules), "ok").await?;
+            post_all(node, &token, &[format!("/v1/auth/users?username={user}&password={PASSWORD}")]).await?;
+            post_all(node, &token, &[format!("/v1/auth/roles?role={user}&username={user}")]).await?;
+            post_all(node, &token, &self.grants(user, rules)).await?;
             tokens.insert(user, log_in(node, user).await?);
         }
         tokens.insert(ADMINISTRATOR, token);
-        Ok(Started { tokens, instance: providers[0], targets })
+        Ok(Started { tokens, providers, targets })
     }
 
-    /// Each provider registers ten services, and the service `large`. A fifth is outside `prod`.
-    fn registrations(self, providers: &[SocketAddr]) -> Vec<String> {
+    /// Sends one heartbeat for each provider. A node removes a client that is silent for three minutes,
+    /// whatever the timeouts of its instances.
+    pub(super) async fn renew(node: &Server, started: &Started) -> anyhow::Result<()> {
+        let beats = started.providers.iter().map(|address| {
+            let instance = format!("serviceName=large&ip={}&port={}", address.ip(), address.port());
+            let path = format!("/v1/ns/instance/beat?namespaceId=prod&{instance}");
+            with_token("PUT", &path, &started.tokens[ADMINISTRATOR])
+        });
+        Load::new(node, load::Protocol::Http, 8, beats.collect(), "10200").send_all().await.map(drop)
+    }
+
+    /// Lets a fifth of the providers miss their heartbeats, and waits until their instances are unhealthy.
+    pub(super) async fn cause_outage(self, node: &Server, started: &Started) -> anyhow::Result<()> {
+        let fails = |index| self.draw(("outage", index), FAILING_SHARE) == 0;
+        let metadata = |index| fails(index).then(|| SHORT_LIVED_METADATA.to_owned());
+        let paths = self.registrations(&started.providers, metadata);
+        post_all(node, &started.tokens[ADMINISTRATOR], &paths).await?;
+        eventually("the outage", async || {
+            Ok(Metrics::scrape(node).await?.get("muster_unhealthy_instances")? >= paths.len() as f64)
+        })
+        .await
+    }
+
+    /// Each provider that has `metadata` registers ten services, and the service `large`. A fifth is outside
+    /// `prod`.
+    fn registrations(
+        self,
+        providers: &[SocketAddr],
+        metadata: impl Fn(usize) -> Option<String>,
+    ) -> Vec<String> {
         let mut paths = Vec::new();
         let applications = self.services / SERVICES_PER_PROVIDER;
         for (index, address) in providers.iter().enumerate() {
+            let Some(metadata) = metadata(index).as_deref().map(encode) else { continue };
             let application =
                 if index < applications { index } else { self.draw(("provider", index), applications) };
             let namespace = match self.draw(("namespace", application), 45) {
@@ -97,7 +135,6 @@ impl Company {
             let first = application * SERVICES_PER_PROVIDER;
             let own = (first..first + SERVICES_PER_PROVIDER)
                 .map(|service| (&*namespace, format!("service-{service}")));
-            let metadata = encode(&lasting_metadata(&format!("1.{}", self.draw(("version", index), 4))));
             let ip = address.ip();
             let port = address.port();
             paths.extend(own.chain([("prod", "large".into())]).map(|(namespace, service)| {
@@ -114,9 +151,9 @@ impl Company {
             format!("prod:*:{kind}-{}-{rule}*", self.draw(("rule", rule), self.services))
         });
         let resources = further.chain(["prod:*:config/app-1*".into(), "prod:*:naming/service-1*".into()]);
-        let grants = resources
-            .map(|one| format!("/v1/auth/permissions?role={user}&resource={}&action=r", encode(&one)));
-        [format!("/v1/auth/roles?role={user}&username={user}")].into_iter().chain(grants).collect()
+        resources
+            .map(|one| format!("/v1/auth/permissions?role={user}&resource={}&action=r", encode(&one)))
+            .collect()
     }
 
     fn content(self, name: &str, version: usize, keys: usize) -> String {

@@ -7,6 +7,7 @@ mod rows;
 use crate::check_target::Listener;
 use crate::context::Context;
 use crate::http1::Connection;
+use crate::metrics::Metrics;
 use crate::node::temp_dir;
 use crate::process::{CpuTime, Process, Server};
 use crate::report::{self, grouped, quantity};
@@ -22,12 +23,15 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::task::{JoinSet, block_in_place};
+use tokio::time::Instant;
 
 const GROWTH: usize = 10;
 /// A request is too short to be timed once.
 const REPETITIONS: u32 = 5;
-const HEADER: &str = "| command or request | CPU | at ten times the size | growth | requests | bytes | probes |\n\
-                      |---|--:|--:|--:|--:|--:|--:|";
+/// The providers send heartbeats between the rows, so that those count towards none.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+const HEADER: &str = "| command or request | CPU | at ten times the size | growth | requests | bytes | probes | \
+                      slow steps |\n|---|--:|--:|--:|--:|--:|--:|--:|";
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct CommandOptions {
@@ -45,6 +49,8 @@ struct Cost {
     requests: usize,
     bytes: usize,
     probes: usize,
+    /// The steps of the naming state above 10 ms.
+    slow_steps: usize,
 }
 
 /// A node with its company.
@@ -52,7 +58,8 @@ struct Stage<'a> {
     context: &'a Context,
     node: Server,
     relay: Relay,
-    company: Started,
+    company: Company,
+    started: Started,
     files: &'a Path,
 }
 
@@ -67,8 +74,13 @@ pub(super) async fn run(context: &mut Context, options: &CommandOptions) -> anyh
         let [before, after] = [usual, large].map(|cost| quantity(cost.cpu.as_secs_f64() * 1e3, "ms"));
         let both =
             |count: fn(&Cost) -> usize| format!("{} / {}", grouped(count(usual)), grouped(count(large)));
-        let counts =
-            [both(|cost| cost.requests), both(|cost| cost.bytes), both(|cost| cost.probes)].join(" | ");
+        let counts = [
+            both(|cost| cost.requests),
+            both(|cost| cost.bytes),
+            both(|cost| cost.probes),
+            both(|cost| cost.slow_steps),
+        ];
+        let counts = counts.join(" | ");
         format!(
             "| `{}` | {before} | {after} | {:.1} | {counts} |",
             row.name,
@@ -85,18 +97,24 @@ async fn measure(context: &Context, company: Company, rows: &[Row]) -> anyhow::R
     let password = directory.path().join("password");
     std::fs::write(&password, PASSWORD)?;
     let settings = format!(
-        "[access]\nclients = 'login'\nbootstrap-password = 'secret:first'\n[secrets]\nfirst = {{ file = {password:?} }}\n\
-         [dns]\nbind = '127.0.0.1:0'\nnamespaces = ['prod']"
+        "[access]\nclients = 'login'\nbootstrap-password = 'secret:first'\nanonymous-metrics = true\n\
+         [secrets]\nfirst = {{ file = {password:?} }}\n[dns]\nbind = '127.0.0.1:0'\nnamespaces = ['prod']"
     );
     let node = context.nodes.start(&directory, &settings)?;
     let mut tasks = JoinSet::new();
     let relay = Relay::start(node.http, &mut tasks).await?;
     company.write_files(files.path())?;
-    let company = company.start(&node, &mut tasks).await?;
-    let stage = Stage { context, node, relay, company, files: files.path() };
+    let started = company.start(&node, &mut tasks).await?;
+    let stage = Stage { context, node, relay, company, started, files: files.path() };
     let mut costs = Vec::new();
     let mut failures = Vec::new();
+    let mut renewed_at = Instant::now();
     for row in rows {
+        // A heartbeat soon after the outage would end a part of it.
+        if renewed_at.elapsed() > RENEWAL_INTERVAL || row.step == Step::Outage {
+            Company::renew(&stage.node, &stage.started).await?;
+            renewed_at = Instant::now();
+        }
         match stage.measure(row).await {
             Ok(cost) => costs.push(cost),
             Err(error) => failures.push(format!("{}: {error:#}", row.name)),
@@ -111,9 +129,12 @@ async fn measure(context: &Context, company: Company, rows: &[Row]) -> anyhow::R
 impl Stage<'_> {
     async fn measure(&self, row: &Row) -> anyhow::Result<Cost> {
         let user = row.user.as_deref().unwrap_or(ADMINISTRATOR);
-        let token = self.company.tokens.get(user).context("no such user")?;
-        let expand = |text: &str| text.replace("{instance}", &self.company.instance.to_string());
-        let count_probes = || self.company.targets.iter().map(Listener::accepted).sum::<usize>();
+        let token = self.started.tokens.get(user).context("no such user")?;
+        let expand = |text: &str| text.replace("{instance}", &self.started.providers[0].to_string());
+        let count_probes = || self.started.targets.iter().map(Listener::accepted).sum::<usize>();
+        let count_slow_steps =
+            async || Metrics::scrape(&self.node).await?.count("muster_naming_slow_steps_total");
+        let slow_steps = count_slow_steps().await?;
         let probes = count_probes();
         let start = CpuTime::now(self.node.process.id())?;
         let (own_cpu, runs) = match &row.step {
@@ -134,10 +155,16 @@ impl Stage<'_> {
                 }
                 (Duration::ZERO, REPETITIONS)
             }
+            Step::Outage => {
+                self.company.cause_outage(&self.node, &self.started).await?;
+                (Duration::ZERO, 1)
+            }
         };
         let cpu = (start.elapsed()? + own_cpu) / runs;
         let [requests, bytes] = self.relay.take().map(|count| count / runs as usize);
-        Ok(Cost { cpu, requests, bytes, probes: count_probes() - probes })
+        let probes = count_probes() - probes;
+        let slow_steps = (count_slow_steps().await? - slow_steps) as usize;
+        Ok(Cost { cpu, requests, bytes, probes, slow_steps })
     }
 
     /// Returns the CPU time of the command.

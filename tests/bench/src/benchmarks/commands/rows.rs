@@ -15,6 +15,8 @@ pub(super) enum Step {
     Command(String),
     Get(String),
     Dns(String),
+    /// A fifth of the providers stop their heartbeats.
+    Outage,
 }
 
 #[derive(Debug)]
@@ -38,6 +40,7 @@ impl Row {
         let step = match rest.split_once(' ') {
             Some(("GET", path)) => Step::Get(path.into()),
             Some(("DNS", name)) => Step::Dns(name.into()),
+            None if rest == "OUTAGE" => Step::Outage,
             _ => Step::Command(rest.into()),
         };
         Ok(Self {
