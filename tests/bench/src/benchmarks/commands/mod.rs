@@ -11,7 +11,7 @@ use crate::metrics::Metrics;
 use crate::node::temp_dir;
 use crate::process::{CpuTime, Process, Server};
 use crate::report::{self, grouped, quantity};
-use crate::wait::with_timeout;
+use crate::wait::{eventually, with_timeout};
 use anyhow::Context as _;
 use data::{ADMINISTRATOR, Company, PASSWORD, Started};
 use relay::Relay;
@@ -23,7 +23,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::task::{JoinSet, block_in_place};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 const GROWTH: usize = 10;
 /// A request is too short to be timed once.
@@ -155,6 +155,10 @@ impl Stage<'_> {
                 }
                 (Duration::ZERO, REPETITIONS)
             }
+            Step::Idle => {
+                until_idle(&self.node).await?;
+                (Duration::ZERO, 1)
+            }
             Step::Outage => {
                 self.company.cause_outage(&self.node, &self.started).await?;
                 (Duration::ZERO, 1)
@@ -182,6 +186,16 @@ impl Stage<'_> {
         anyhow::ensure!(status.code() == Some(exit_code), "{status}: {}", std::fs::read_to_string(errors)?);
         Ok(cpu)
     }
+}
+
+/// Waits until `node` uses less than a tenth of a core for a second.
+async fn until_idle(node: &Server) -> anyhow::Result<()> {
+    eventually("an idle node", async || {
+        let start = CpuTime::now(node.process.id())?;
+        sleep(Duration::from_secs(1)).await;
+        Ok(start.elapsed()? < Duration::from_millis(100))
+    })
+    .await
 }
 
 /// Asks for the addresses of `name`, and fails unless there is one.

@@ -17,6 +17,8 @@ pub(super) enum Step {
     Dns(String),
     /// A fifth of the providers stop their heartbeats.
     Outage,
+    /// Waits until the node has finished its work in the background.
+    Idle,
 }
 
 #[derive(Debug)]
@@ -41,6 +43,7 @@ impl Row {
             Some(("GET", path)) => Step::Get(path.into()),
             Some(("DNS", name)) => Step::Dns(name.into()),
             None if rest == "OUTAGE" => Step::Outage,
+            None if rest == "IDLE" => Step::Idle,
             _ => Step::Command(rest.into()),
         };
         Ok(Self {
