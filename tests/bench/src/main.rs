@@ -87,7 +87,7 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Role {
     #[command(hide = true)]
-    Bare { file: Option<PathBuf> },
+    Bare(bare::BareOptions),
     #[command(hide = true)]
     CheckTarget { protocol: check_target::Protocol },
 }
@@ -95,7 +95,7 @@ enum Role {
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     match arguments.role {
-        Some(Role::Bare { file }) => Runtime::new()?.block_on(bare::serve(file)),
+        Some(Role::Bare(options)) => Runtime::new()?.block_on(bare::serve(options)),
         Some(Role::CheckTarget { protocol }) => check_target::serve(protocol),
         None => measure(arguments),
     }

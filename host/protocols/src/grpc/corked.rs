@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
 
 /// A buffering socket. Read and write it through a reference, within [`CorkedSocket::drive`].
-pub(super) struct CorkedSocket<I: AsyncWrite + Unpin>(Mutex<CorkedInner<I>>);
+pub struct CorkedSocket<I: AsyncWrite + Unpin>(Mutex<CorkedInner<I>>);
 
 struct CorkedInner<I> {
     socket: I,
@@ -39,7 +39,8 @@ impl<I: AsyncWrite + Unpin> CorkedInner<I> {
 }
 
 impl<I: AsyncWrite + Unpin> CorkedSocket<I> {
-    pub(super) fn new(socket: I) -> Self {
+    /// Wraps `socket`.
+    pub fn new(socket: I) -> Self {
         Self(Mutex::new(CorkedInner { socket, buffer: Vec::new(), sent: 0 }))
     }
 
@@ -49,7 +50,10 @@ impl<I: AsyncWrite + Unpin> CorkedSocket<I> {
     }
 
     /// Polls `work` to completion, flushing after every poll.
-    pub(super) async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
+    ///
+    /// # Errors
+    /// Fails if the socket cannot be written.
+    pub async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
         poll_fn(|context| {
             // If the socket is still busy, `work` may fill the buffer and then waits for it.
             let _ = self.inner().poll_send(context)?;

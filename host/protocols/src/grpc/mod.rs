@@ -30,6 +30,7 @@ mod transport;
 
 pub use compression::CompressedTail;
 pub use connection::{ClientInfo, Connection, ConnectionSource, PushKey, PushProgress, ServerRequest};
+pub use corked::CorkedSocket;
 pub use counters::{GrpcCounters, GrpcRequestStats, OUTCOMES};
 pub use encoded::EncodedMessage;
 pub use error::HandlerError;

@@ -1,5 +1,6 @@
 //! HTTP requests that are served from memory, against r-nacos and a bare server.
 
+use crate::bare;
 use crate::context::Context;
 use crate::http1::fetch;
 use crate::load::{Load, Protocol};
@@ -139,14 +140,7 @@ async fn register(servers: &[Server], requests: Arc<[Bytes]>) -> anyhow::Result<
 
 /// Compares the first of `servers` with the others and with a bare server.
 async fn compare(context: &mut Context, servers: &[Server], workload: Workload) -> anyhow::Result<()> {
-    let file = tempfile::NamedTempFile::new()?;
-    let mut command = context.cores.command(&std::env::current_exe()?);
-    command.arg("bare");
-    if let Some(response) = &workload.bare_response {
-        std::fs::write(&file, response)?;
-        command.arg(file.path());
-    }
-    let bare = Server::start("bare server", &mut command)?;
+    let bare = bare::start_http(context.cores, workload.bare_response.as_deref())?;
     let load = |server, expected| {
         Load::new(server, Protocol::Http, CONNECTIONS, workload.requests.clone(), expected)
     };

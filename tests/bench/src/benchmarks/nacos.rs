@@ -2,6 +2,7 @@
 
 use super::outage::{self, Layout, OutageOptions, Providers};
 use super::{notify, publish};
+use crate::bare;
 use crate::context::Context;
 use crate::grpc::{Client, payload};
 use crate::http1::fetch;
@@ -90,8 +91,8 @@ async fn queries(context: &mut Context, servers: &[Server]) -> anyhow::Result<()
             eventually("a complete list", async || Ok(count_instances(&client.call(&query).await?) == size))
                 .await?;
         }
-        let loads = loads(servers, &[query].into(), r#""hosts":[{"#);
-        compare(context, &format!("gRPC query of {size} instances"), loads).await?;
+        let name = format!("gRPC query of {size} instances");
+        compare_with_bare(context, &name, servers, [query].into(), r#""hosts":[{"#).await?;
     }
     Ok(())
 }
@@ -104,8 +105,8 @@ async fn reads(context: &mut Context, servers: &[Server]) -> anyhow::Result<()> 
         // Nacos acknowledges a write before it can be read.
         eventually("the configuration", async || Ok(fetch(server.http, &read).await.is_ok())).await?;
     }
-    let loads = loads(servers, &[payload::read_config("read")].into(), PATTERN);
-    compare(context, "gRPC configuration read", loads).await
+    let requests = [payload::read_config("read")].into();
+    compare_with_bare(context, "gRPC configuration read", servers, requests, PATTERN).await
 }
 
 /// Every instance alternates between two addresses, so that each registration is a change.
@@ -113,8 +114,8 @@ async fn registrations(context: &mut Context, servers: &[Server]) -> anyhow::Res
     let instances = CONNECTIONS * context.size(100, 2);
     let register =
         |index| payload::register(&format!("orders-{}", index % instances / INSTANCES_PER_SERVICE), index);
-    let loads = loads(servers, &(0..2 * instances).map(register).collect(), "InstanceResponse");
-    compare(context, "gRPC registration", loads).await
+    let requests = (0..2 * instances).map(register).collect();
+    compare_with_bare(context, "gRPC registration", servers, requests, "InstanceResponse").await
 }
 
 async fn publishes(context: &mut Context, servers: &[Server]) -> anyhow::Result<()> {
@@ -131,21 +132,31 @@ async fn publishes(context: &mut Context, servers: &[Server]) -> anyhow::Result<
     Ok(())
 }
 
-fn loads(servers: &[Server], requests: &Arc<[Bytes]>, expected: &'static str) -> Vec<Load> {
+/// Compares the servers with each other, and with a bare server that repeats the node's first response.
+async fn compare_with_bare(
+    context: &mut Context,
+    name: &str,
+    servers: &[Server],
+    requests: Arc<[Bytes]>,
+    expected: &'static str,
+) -> anyhow::Result<()> {
+    let response = Client::connect(servers[0].grpc).await?.call(&requests[0]).await?;
+    let bare = bare::start_grpc(context.cores, &response)?;
     let load = |server| Load::new(server, Protocol::NacosGrpc, CONNECTIONS, requests.clone(), expected);
-    servers.iter().map(load).collect()
+    compare(context, name, servers.iter().chain([&bare]).map(load).collect()).await
 }
 
-/// Compares the first of `loads`, which is the node's, with that of Nacos.
+/// Compares the first of `loads`, which is the node's, with the others.
 async fn compare(context: &mut Context, name: &str, mut loads: Vec<Load>) -> anyhow::Result<()> {
     let start = Instant::now();
-    if let Some(load) = loads.get_mut(1) {
+    if let Some(load) = loads.iter_mut().find(|load| load.server == nacos::NAME) {
         warm_until_level(async || Ok(load.round(context.warm_up_window()).await?.rate)).await?;
     }
-    let peer = format!("{}, warmed for {} s", nacos::NAME, start.elapsed().as_secs());
+    let warmed = format!("{}, warmed for {} s", nacos::NAME, start.elapsed().as_secs());
     let turn = Duration::from_millis(context.size(1_000, 50));
     let turns = context.rounds * context.size(TURNS_PER_ROUND, 1);
     let rounds = alternate(&mut loads, turns, async |load| load.round(turn).await).await?;
-    let theirs = rounds.get(1).map(|rounds| (peer.as_str(), Series::rates(rounds)));
-    context.report.compare(name, &Series::rates(&rounds[0]), theirs.as_slice())
+    let names = loads.iter().map(|load| if load.server == nacos::NAME { &warmed } else { load.server });
+    let series: Vec<_> = names.zip(rounds.iter().map(|rounds| Series::rates(rounds))).collect();
+    context.report.compare(name, &series[0].1, &series[1..])
 }

@@ -1,6 +1,5 @@
-//! The bare server: hyper with the node's runtime and allocator, but no router, state or limits.
+//! The bare HTTP server.
 
-use crate::process::{announce, stdin_closed};
 use anyhow::Context;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -11,34 +10,11 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use std::net::IpAddr;
+use tokio::net::TcpStream;
 
-/// Serves until standard input closes. Responds with the content of `file`; without one, parses a registration
-/// and responds with `ok`.
-pub(crate) async fn serve(file: Option<PathBuf>) -> anyhow::Result<()> {
-    let body = file.map(std::fs::read).transpose()?.map(Bytes::from);
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    announce(listener.local_addr()?)?;
-    tokio::select! {
-        result = accept(listener, body) => result,
-        () = stdin_closed() => Ok(()),
-    }
-}
-
-async fn accept(listener: TcpListener, body: Option<Bytes>) -> anyhow::Result<()> {
-    let mut connections = JoinSet::new();
-    loop {
-        let (stream, _) = listener.accept().await?;
-        stream.set_nodelay(true)?;
-        connections.spawn(connection(stream, body.clone()));
-        while connections.try_join_next().is_some() {}
-    }
-}
-
-async fn connection(stream: TcpStream, body: Option<Bytes>) {
+/// Responds with `body`. Without one, parses a registration and responds with `ok`.
+pub(super) async fn serve(stream: TcpStream, body: Option<Bytes>) {
     let service = service_fn(move |request| {
         let body = body.clone();
         async move {
