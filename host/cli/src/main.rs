@@ -1,5 +1,7 @@
 //! Entry point of the `muster` binary.
 
+// Links the faster memory functions into the static binary.
+use muster_memops as _;
 use std::process::ExitCode;
 
 /// Instances are many small allocations, made on one thread and freed on another. The system allocator spent
