@@ -44,6 +44,21 @@ fn syntax_error_rejects_the_whole_import_or_warns() {
 }
 
 #[test]
+fn import_replaces_a_valid_content_by_a_broken_one_only_with_force() {
+    let node = Node::start();
+    config_ok(&node, &["import", &write_archive(&node, &[("G/a.yml", b"a: 1"), ("G/b.yml", b"b: 1")])]);
+    let path = write_archive(&node, &[("G/a.yml", b"a: 2"), ("G/b.yml", b"b: [")]);
+    let import = ["import", &path, "--policy", "overwrite"];
+    let content = |name| config_ok(&node, &["get", name, "-g", "G"]);
+    assert_fails(&node, &[&import[..], &["--dry-run"]].concat(), "G/b.yml: the content is not valid");
+    assert_fails(&node, &import, "pass --force");
+    assert_eq!([content("a.yml").trim(), content("b.yml").trim()], ["a: 1", "b: 1"]);
+
+    config_ok(&node, &[&import[..], &["--force"]].concat());
+    assert_eq!([content("a.yml").trim(), content("b.yml").trim()], ["a: 2", "b: ["]);
+}
+
+#[test]
 fn import_fails_if_entries_are_omitted_unintentionally() {
     let node = Node::start();
     let path = write_archive(&node, &[("G/a.yml", b"a: 1"), ("G/b.yml", b"b: \xD5\xC5")]);

@@ -38,6 +38,8 @@ types! {
         pub create_namespace: bool,
         /// Stores the configurations as one proposal with this note, instead of publishing them.
         pub propose: Option<String>,
+        /// Imports nothing if a content with a syntax error would replace one that has none.
+        pub keep_valid: Option<bool>,
     }
 
     /// Copy configurations to a namespace.

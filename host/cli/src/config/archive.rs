@@ -49,6 +49,9 @@ pub(crate) struct ConfigImportArgs {
     /// Propose all configurations as one change for approval, with this note
     #[arg(long, value_name = "NOTE")]
     propose: Option<String>,
+    /// Import even if a content with a syntax error replaces a valid one
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -112,9 +115,9 @@ async fn warn_of_betas(scope: &ScopeArgs, pattern: &str) -> Result<(), Failure> 
     Ok(())
 }
 
-pub(super) async fn import(
-    ConfigImportArgs { scope, file, policy, dry_run, create_namespace, propose, output }: ConfigImportArgs,
-) -> Result<(), Failure> {
+pub(super) async fn import(arguments: ConfigImportArgs) -> Result<(), Failure> {
+    let ConfigImportArgs { scope, file, policy, dry_run, create_namespace, propose, force, output } =
+        arguments;
     if scope.group.is_some() {
         return Err(Failure::failed("import takes the groups from the archive's directories: omit --group"));
     }
@@ -125,6 +128,7 @@ pub(super) async fn import(
         dry_run,
         create_namespace,
         propose,
+        keep_valid: Some(!force),
     };
     let _progress = crate::Progress::start("Importing");
     let report = upload(&scope.server, &request, &archive).await;

@@ -177,7 +177,8 @@ fn target<'c>(call: &'c Call<'_>) -> Result<ImportTarget<'c>, ImportRejection> {
         propose.as_ref().ok_or_else(|| ApiError::illegal("propose is blank: send a note, or omit it"))?;
         call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     }
-    let options = ImportOptions { policy, dry_run: common::guards(call)?.for_import()?, propose };
+    let dry_run = common::guards(call)?.for_import()?;
+    let options = ImportOptions { policy, dry_run, propose, keeps_valid: common::keeps_valid(call)? };
     Ok(ImportTarget { namespace, options, author: common::author(call) })
 }
 

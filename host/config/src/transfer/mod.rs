@@ -52,6 +52,8 @@ pub struct ImportOptions {
     pub dry_run: bool,
     /// If set, the configurations become one proposal with this note.
     pub propose: Option<Box<str>>,
+    /// Whether to refuse a content with a syntax error in place of one that has none.
+    pub keeps_valid: bool,
 }
 
 /// Result of an import.
@@ -186,7 +188,7 @@ impl ConfigService {
         &self,
         namespace: &str,
         items: Vec<ArchiveItem>,
-        ImportOptions { policy, dry_run, propose }: ImportOptions,
+        ImportOptions { policy, dry_run, propose, keeps_valid }: ImportOptions,
         author: &Author,
     ) -> Result<ImportSummary, ImportError> {
         let mut outcome = ImportSummary::default();
@@ -212,7 +214,7 @@ impl ConfigService {
         }
         let total = edits.len();
         let purpose = if propose.is_some() { Purpose::Propose } else { Purpose::ApplyEach };
-        let change = Change { edits, comment: propose, ..Change::default() };
+        let change = Change { edits, comment: propose, keeps_valid, ..Change::default() };
         let admission = Box::pin(self.admit(change, author, purpose, Run::Real)).await?;
         report(&admission, purpose == Purpose::ApplyEach, &mut outcome)?;
         if purpose == Purpose::Propose && total > 0 {

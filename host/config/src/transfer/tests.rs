@@ -8,7 +8,7 @@ fn item(data_id: &str, content: &str) -> ArchiveItem {
 }
 
 fn options(policy: ConflictPolicy, dry_run: bool) -> ImportOptions {
-    ImportOptions { policy, dry_run, propose: None }
+    ImportOptions { policy, dry_run, ..ImportOptions::default() }
 }
 
 fn names(keys: &[ConfigKey]) -> Vec<&str> {
