@@ -143,11 +143,21 @@ fn options_of_a_binding_are_validated_applied_shown_and_undone() {
     write(&node, "[[binding]]\ntype = 'TCP'\nreadiness = true\nprotect-threshold = 0.3");
     prints(&node, 0, "apply services.toml", "TCP, readiness, protect-threshold 0.3");
     prints(&node, 0, "apply services.toml", "no changes");
-    exits(&node, 0, "check bind TCP --readiness=false --hide-failing=false");
+    exits(&node, 0, "check bind TCP --readiness=false --hide-failing=false --protect-threshold 0");
     prints(&node, 0, "check list", "TCP - --readiness=false --hide-failing=false check bind\n");
     exits(&node, 0, "check undo");
     prints(&node, 0, "check list", "--readiness --protect-threshold 0.3 check bind\n");
     prints(&node, 0, "service show web", "--readiness --protect-threshold 0.3\n");
+}
+
+#[test]
+fn binding_again_keeps_the_threshold_and_names_the_options_that_it_drops() {
+    let node = Node::with(quick());
+    let _target = provider(&node, "DEFAULT", 200);
+    exits(&node, 0, "check bind TCP --protect-threshold 0.3 --interval 2s --fall 2");
+    prints(&node, 0, "check bind HTTP path=/up --fall 3", "the current binding has --interval 2s, and");
+    prints(&node, 0, "check list", "--fall 3 --protect-threshold 0.3 check bind\n");
+    prints(&node, 0, "check bind HTTP path=/up --fall 3", "is unchanged");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `muster check`: changes the health checks that are bound to scopes.
 
 use super::check_list::namespace_id;
-use super::check_text::{chosen_settings, scope_arguments};
+use super::check_text::{chosen_settings, dropped_options, scope_arguments};
 use super::dry_run::DryRunArgs;
 use super::service::share;
 use super::timing::TimingArgs;
@@ -10,10 +10,10 @@ use crate::arguments::{non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::plugin::warn_of_missing_checks;
-use crate::{Failure, exit, print_line, runtime};
+use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::naming::{
-    BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, PlannedChecks, UnbindCheck,
-    UndoCheckBinding,
+    BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, ListCheckBindings,
+    PlannedChecks, UnbindCheck, UndoCheckBinding,
 };
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::ids::PUBLIC;
@@ -25,10 +25,10 @@ pub(crate) enum Command {
     /// Check the applications of a namespace or a pattern, including later ones
     ///
     /// A new instance gets no calls until its first pass, and a failing one none while another passes.
-    /// Replaces the binding with the same scope, but keeps --readiness and --hide-failing unless you pass
-    /// them. It first probes the instances and prints what would change. A service's own check takes
-    /// precedence, and then the most specific binding or rule. Example: muster check bind HTTP
-    /// path=/actuator/health -n prod
+    /// Replaces the binding with the same scope, but keeps --readiness, --hide-failing and
+    /// --protect-threshold unless you pass them. It first probes the instances and prints what would change.
+    /// A service's own check takes precedence, and then the most specific binding or rule. Example: muster
+    /// check bind HTTP path=/actuator/health -n prod
     Bind(Box<BindArgs>),
     /// List every check in effect, with its source
     ///
@@ -183,6 +183,11 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         return Err(Failure::usage("type is not a setting; it is the first argument"));
     }
     let scope = binding.scope().await?;
+    let bindings = binding.server.call(&ListCheckBindings {}).await?.data;
+    let replaced = bindings.into_iter().find(|stored| stored.scope == scope).and_then(|stored| stored.check);
+    // Without its threshold, the next outage would send all calls to the last passing instance.
+    let kept_threshold =
+        replaced.as_ref().and_then(|check| check.protect_threshold).filter(|_| arguments.kind != "NONE");
     let settings = arguments.settings.iter().chain(&arguments.script);
     let settings = settings.map(|(key, value)| (key.clone(), json!(value))).collect();
     let check = CheckDefinition {
@@ -196,8 +201,12 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         allow_empty: arguments.allow_empty,
         readiness: arguments.readiness,
         hide_failing: arguments.hide_failing,
-        protect_threshold: arguments.protect_threshold,
+        protect_threshold: arguments.protect_threshold.or(kept_threshold).filter(|share| *share > 0.0),
     };
+    let dropped = replaced.map(|replaced| dropped_options(&replaced, &check)).unwrap_or_default();
+    if !dropped.is_empty() && arguments.kind != "NONE" {
+        warn(format!("the current binding has {dropped}, and the new one does not; repeat what should stay"));
+    }
     let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
     let request = CompareCheckBinding {
         scope: scope.clone(),

@@ -59,13 +59,29 @@ fn readiness_flag(is_explicit: bool, is_off: bool) -> Option<String> {
     is_explicit.then_some("--readiness").or(is_off.then_some("--readiness=false")).map(str::to_owned)
 }
 
-/// Returns the flags of a binding.
-pub(super) fn binding_options(binding: &CheckBinding, check: &CheckDefinition) -> String {
+/// Returns the flags for the port and the timing of a binding's check, in a fixed order.
+fn probe_flags(check: &CheckDefinition) -> impl Iterator<Item = Option<String>> {
     let ports = [
         check.port.map(|port| format!("--port {port}")),
         check.port_key.as_ref().map(|key| format!("--port-key {}", shell::quote(key))),
     ];
-    let timing = timing::flags([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
+    ports.into_iter().chain(timing::flags([
+        check.interval_millis,
+        check.timeout_millis,
+        check.rise,
+        check.fall,
+    ]))
+}
+
+/// Returns the flags of `replaced` that `new` omits, and that so return to their defaults.
+pub(super) fn dropped_options(replaced: &CheckDefinition, new: &CheckDefinition) -> String {
+    let dropped = probe_flags(replaced).zip(probe_flags(new)).map(|(old, new)| old.filter(|_| new.is_none()));
+    let allow_empty = (replaced.allow_empty && !new.allow_empty).then(|| "--allow-empty".to_owned());
+    dropped.chain([allow_empty]).flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the flags of a binding.
+pub(super) fn binding_options(binding: &CheckBinding, check: &CheckDefinition) -> String {
     let probes = binding.check.is_some() && check.health_checker.kind != "NONE";
     let hides_failing = binding.hide_failing.unwrap_or(binding.scope.instances != InstanceKinds::Persistent);
     let others = [
@@ -74,7 +90,7 @@ pub(super) fn binding_options(binding: &CheckBinding, check: &CheckDefinition) -
         (probes && !hides_failing).then(|| "--hide-failing=false".to_owned()),
         check.allow_empty.then(|| "--allow-empty".to_owned()),
     ];
-    ports.into_iter().chain(timing).chain(others).flatten().collect::<Vec<_>>().join(" ")
+    probe_flags(check).chain(others).flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the flags of a service cluster's check, without its port.
