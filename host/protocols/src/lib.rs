@@ -15,3 +15,4 @@ mod request_id;
 pub mod request_stats;
 pub mod slots;
 pub mod tls;
+pub mod yielding;

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// When the buffer is full, the writer waits for the socket.
@@ -67,6 +67,14 @@ impl<I: AsyncWrite + Unpin> CorkedSocket<I> {
             done.map(Ok)
         })
         .await
+    }
+}
+
+/// Sends what the socket takes at once: the connection may have been closed while its last write yielded.
+impl<I: AsyncWrite + Unpin> Drop for CorkedSocket<I> {
+    fn drop(&mut self) {
+        // The peer may be gone.
+        let _ = self.0.get_mut().poll_send(&mut Context::from_waker(Waker::noop()));
     }
 }
 
@@ -143,6 +151,20 @@ mod tests {
         socket.drive(|context| work.poll_unpin(context)).await.unwrap();
         let inner = socket.inner();
         assert_eq!((&inner.socket[..], inner.buffer.capacity()), (&b"headdatastatus"[..], 0));
+    }
+
+    #[tokio::test]
+    async fn a_response_whose_write_has_yielded_is_sent_when_the_socket_is_dropped() {
+        let (server, mut client) = duplex(100);
+        client.write_all(b"?").await.unwrap();
+        let socket = CorkedSocket::new(crate::yielding::YieldingSocket::new(server));
+        let mut work = Box::pin(async {
+            (&socket).read_u8().await.unwrap();
+            (&socket).write_all(b"!").await.unwrap();
+        });
+        socket.drive(move |context| work.poll_unpin(context)).await.unwrap();
+        drop(socket);
+        assert_eq!(client.read_u8().await.unwrap(), b'!');
     }
 
     #[tokio::test]

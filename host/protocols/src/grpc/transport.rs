@@ -12,6 +12,7 @@ use super::stream::StreamWriter;
 use super::{GrpcServer, compression, proxy, requests};
 use crate::budget::BufferReservation;
 use crate::request_id;
+use crate::yielding::YieldingSocket;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -102,7 +103,7 @@ impl<'a> GrpcTransport<'a> {
         socket: impl AsyncRead + AsyncWrite + Unpin,
         stop: &CancellationToken,
     ) -> Result<(), TaskError> {
-        let socket = CorkedSocket::new(socket);
+        let socket = CorkedSocket::new(YieldingSocket::new(socket));
         // Boxed, so that the handshake does not enlarge this future permanently.
         let mut handshake = Box::new(builder().handshake(&socket));
         let handshake = socket.drive(move |context| handshake.poll_unpin(context));

@@ -8,6 +8,7 @@ use super::half_close::{HalfCloseSocket, OwedResponse, OwedResponses};
 use super::reply::HttpResponse;
 use crate::request_id;
 use crate::tls::{MaybeTlsStream, ReloadableTls};
+use crate::yielding::YieldingSocket;
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use http::Request;
 use http::header::{CONNECTION, HeaderValue};
@@ -316,7 +317,7 @@ where
     let timeouts =
         IdleTimeouts { head: limits.head_timeout, idle: limits.head_timeout.max(MIN_IDLE_TIMEOUT) };
     let service_shared = shared.clone();
-    let io = HalfCloseSocket::new(io, context.owed.clone());
+    let io = HalfCloseSocket::new(YieldingSocket::new(io), context.owed.clone());
     let service = service_fn(move |request| respond(&service_shared, &context, request));
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {

@@ -1,24 +1,24 @@
 //! The bare gRPC server. Like the node, it uses h2 in one task, and sends a response in one system call.
 
+use super::Socket;
 use crate::grpc::UNARY;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{HeaderMap, Response};
 use muster_protocols::grpc::CorkedSocket;
 use std::pin::pin;
-use tokio::net::TcpStream;
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Responds to every unary call with the framed `message`, and leaves the other streams open.
-pub(super) async fn serve(stream: TcpStream, message: Bytes) {
+pub(super) async fn serve(stream: Socket, message: Bytes) {
     let socket = CorkedSocket::new(stream);
     let mut calls = pin!(serve_calls(&socket, message));
     // The load generator may close a connection at any time.
     let _ = socket.drive(|context| calls.as_mut().poll(context)).await;
 }
 
-async fn serve_calls(socket: &CorkedSocket<TcpStream>, message: Bytes) -> Result<(), h2::Error> {
+async fn serve_calls(socket: &CorkedSocket<Socket>, message: Bytes) -> Result<(), h2::Error> {
     let mut connection = h2::server::handshake(socket).await?;
     let mut open_streams = Vec::new();
     while let Some((request, mut respond)) = connection.accept().await.transpose()? {

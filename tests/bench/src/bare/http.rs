@@ -1,5 +1,6 @@
 //! The bare HTTP server.
 
+use super::Socket;
 use anyhow::Context;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -11,10 +12,9 @@ use hyper_util::rt::TokioIo;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use tokio::net::TcpStream;
 
 /// Responds with `body`. Without one, parses a registration and responds with `ok`.
-pub(super) async fn serve(stream: TcpStream, body: Option<Bytes>) {
+pub(super) async fn serve(stream: Socket, body: Option<Bytes>) {
     let service = service_fn(move |request| {
         let body = body.clone();
         async move {

@@ -6,10 +6,13 @@ mod http;
 use crate::cores::Cores;
 use crate::process::{Server, announce, stdin_closed};
 use bytes::Bytes;
+use muster_protocols::yielding::YieldingSocket;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+
+type Socket = YieldingSocket<TcpStream>;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct BareOptions {
@@ -57,6 +60,7 @@ async fn accept(listener: TcpListener, is_grpc: bool, response: Option<Bytes>) -
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
+        let stream = Socket::new(stream);
         match response.clone() {
             Some(message) if is_grpc => connections.spawn(grpc::serve(stream, message)),
             body => connections.spawn(http::serve(stream, body)),
