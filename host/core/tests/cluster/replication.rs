@@ -388,6 +388,55 @@ fn independent_servers_all_get_writers() {
 }
 
 #[test]
+fn a_stray_writable_server_of_a_new_service_gets_no_writers() {
+    for (order, pause, writers) in [
+        ([A, NEW, B], 0, &[A][..]),
+        ([A, NEW, B], A_WHILE, &[A]),
+        ([NEW, A, B], A_WHILE, &[A]),
+        // Writers have had only the stray server, so an operator must move them.
+        ([NEW, B, A], A_WHILE, NOTHING),
+        ([B, NEW, A], A_WHILE, NOTHING),
+    ] {
+        for ids in ALL_IDS {
+            let mut world = World::new(0, CALM);
+            world.expect_inherited(&order);
+            world.prepare_replication(*ids, false);
+            world.repoint(B, A);
+            world.set_server(A, Writable);
+            for port in order {
+                world.add_server(port, if port == B { ReadOnly } else { Writable });
+                world.wait(pause);
+            }
+            world.wait(A_WHILE);
+            assert_now(&mut world, writers, NOTHING);
+            assert_eq!(world.conflicts(), 2 - writers.len(), "{order:?}");
+            if order == [NEW, B, A] {
+                assert_eq!(world.unhealthy_at(0), [NEW], "some SDKs ignore an empty list");
+            }
+        }
+    }
+}
+
+#[test]
+fn shards_that_each_have_a_replica_keep_their_writers() {
+    for ids in ALL_IDS {
+        let mut world = World::new(0, CALM);
+        world.expect_inherited(&[A, B, C, NEW]);
+        world.prepare_replication(*ids, false);
+        for (primary, replica) in [(A, B), (NEW, C)] {
+            world.repoint(replica, primary);
+            world.add_server(primary, Writable);
+            world.add_server(replica, ReadOnly);
+        }
+        world.wait(A_WHILE);
+        assert_now(&mut world, &[A, NEW], NOTHING);
+        world.set_server(C, Stopped);
+        assert_next(&mut world, A_WHILE, &[&[A, NEW]], NOTHING);
+        assert_eq!(world.conflicts(), 2);
+    }
+}
+
+#[test]
 fn a_wrong_password_changes_no_list() {
     for_each_check(ALL_IDS, |world| {
         [A, B, C].into_iter().for_each(|port| world.set_server(port, Locked));
