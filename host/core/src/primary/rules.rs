@@ -41,6 +41,9 @@ impl PrimaryRecord {
             self.hand_over(&successor, at);
         }
         self.awaits_probes &= self.primary.is_none();
+        if self.primary.is_none() {
+            self.end_disputes();
+        }
     }
 
     /// Ends the dormancy, if the service has a replica or declares a single primary. Returns whether it has.
@@ -262,6 +265,7 @@ impl PrimaryRecord {
         let is_first = self.primary.is_none();
         self.exclude(|known| !is_first || known.standing != Follower);
         self.servers.values_mut().for_each(|known| known.has_changed_over = false);
+        self.end_disputes();
         self.primary = Some(RecordedServer { server: successor.to_owned(), since: at });
         self.awaits_probes = false;
         self.set_standing(successor, Recorded);

@@ -253,6 +253,84 @@ fn a_failover_without_a_quorum_counts() {
     }
 }
 
+/// Makes a pair of A and B, and promotes B while these members are down.
+fn promote_unobserved(world: &mut World, lost: &[usize]) {
+    world.deregister_server(C);
+    world.wait(A_WHILE);
+    lost.iter().for_each(|node| world.kill_member(*node));
+    world.wait(A_WHILE);
+    world.detach(B);
+    world.wait(A_WHILE);
+}
+
+#[test]
+fn a_missed_failover_in_a_pair_gives_the_former_primary_no_writers() {
+    for lost in [&[0, 1][..], &[1, 2], &[0, 1, 2]] {
+        for_each_check(ALL_IDS, |world| {
+            promote_unobserved(world, lost);
+            world.crash_server(A);
+            world.complete_promotion(B);
+            world.wait(A_WHILE);
+            world.take_writers();
+            world.set_server(A, Writable);
+            world.end_faults();
+            world.wait(10 * MINUTE);
+            let lists: Vec<_> = world.take_writers().into_values().flatten().collect();
+            assert!(lists.iter().all(Vec::is_empty), "{lists:?}");
+            assert_eq!((world.conflicts(), world.unhealthy_at(0)), (1, vec![A]));
+
+            // Neither a restart nor a drain of the promoted server shows that it has the wrong data.
+            world.set_server(B, Stopped);
+            world.enable_server(B, false);
+            assert_next(world, A_WHILE, &[NOTHING], NOTHING);
+            assert_eq!(world.conflicts(), 1);
+            world.set_server(B, Writable);
+            world.enable_server(B, true);
+            world.wait(A_WHILE);
+            world.choose_server(B);
+            assert_next(world, 3_000, &[NOTHING, &[B]], &[B]);
+        });
+    }
+}
+
+#[test]
+fn the_dispute_after_a_missed_promotion_ends_once_one_server_is_ruled_out() {
+    type Action = fn(&mut World);
+    let rejoin = |world: &mut World| {
+        world.set_server(B, ReadOnly);
+        world.repoint(B, A);
+    };
+    let cases: [(Action, u16, &[u16]); _] = [
+        (rejoin, A, &[A, B]),
+        (|world| world.choose_server(A), A, &[A]),
+        (|world| world.deregister_server(B), A, &[A]),
+        (|world| world.set_server(A, Stopped), B, &[B]),
+    ];
+    for (end, writer, readers) in cases {
+        for_each_check(ALL_IDS, |world| {
+            promote_unobserved(world, &[0, 1, 2]);
+            world.end_faults();
+            world.wait(A_WHILE);
+            assert_now(world, NOTHING, NOTHING);
+            end(world);
+            assert_next(world, A_WHILE, &[NOTHING, &[writer]], readers);
+        });
+    }
+}
+
+#[test]
+fn a_promotion_that_follows_a_restart_of_the_members_leaves_the_primary_its_writers() {
+    for_each_check(ALL_IDS, |world| {
+        world.deregister_server(C);
+        (0..3).for_each(|node| world.kill_member(node));
+        world.wait(A_WHILE);
+        world.end_faults();
+        world.wait(A_WHILE);
+        world.detach(B);
+        assert_next(world, A_WHILE, &[&[A]], &[A]);
+    });
+}
+
 #[test]
 fn a_restart_of_all_members_gives_writers_no_empty_list() {
     for_each_check(ALL_IDS, |world| {
