@@ -10,6 +10,7 @@ use crate::listed::{Health, Listed};
 use crate::own_verdicts::OwnVerdicts;
 use crate::time::Millis;
 use arcstr::ArcStr;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -202,9 +203,9 @@ pub(in crate::naming) struct CapacityTracker {
     capacity: Arc<Capacity>,
     /// Whether some instance failed, so that the tallies depend on more than each instance by itself.
     has_failures: bool,
-    /// The instances that fail a check which they have never passed, but most others have, and its revision.
-    /// They stay here when those others leave.
-    outvoted: BTreeSet<(String, ArcStr)>,
+    /// The instances that have failed a check which is known to be right. They stay here until they recover,
+    /// also if that check changes, or the instances that have passed it leave.
+    broken: BTreeSet<String>,
 }
 
 impl CapacityTracker {
@@ -252,45 +253,45 @@ impl CapacityTracker {
     fn count(&mut self, instances: &InstanceList, own: Option<&OwnVerdicts>) -> BTreeMap<ArcStr, Tally> {
         // The list of an isolated member lacks the failures that leave no replacement.
         let fails = |one: &Listed| one.health() == Health::Failing || own.is_some_and(|own| own.fails(one));
-        let doubters: Vec<_> = instances.iter().filter(|one| fails(one) && doubts_check(one)).collect();
-        self.review_outvoted(instances, &doubters);
+        let failing: Vec<_> = instances.iter().filter(|one| fails(one)).collect();
+        let margins = LazyCell::new(|| margins(instances, &failing));
+        let is_outvoted = |one: &Listed| ballot(one).and_then(|key| margins.get(&key).copied()) >= Some(0);
+        let broken = failing.iter().filter_map(|one| {
+            let id = one.metadata_id();
+            (self.broken.contains(&id) || !doubts_check(one) || is_outvoted(one)).then_some(id)
+        });
+        self.broken = broken.collect();
         self.has_failures = own.is_some() || instances.iter().any(|one| !one.healthy);
         let mut tallies = BTreeMap::new();
         for instance in instances {
-            let is_outvoted = || ballot(instance).is_some_and(|ballot| self.outvoted.contains(&ballot));
-            let is_broken = fails(instance) && (!doubts_check(instance) || is_outvoted());
+            let is_broken = fails(instance) && self.broken.contains(&instance.metadata_id());
             update(&mut tallies, instance, is_broken, usize::saturating_add);
         }
         tallies
     }
-
-    /// Trusts a check once more instances have passed it than doubt it. A canary alone proves nothing: the
-    /// check may suit only its version.
-    fn review_outvoted(&mut self, instances: &InstanceList, doubters: &[&Listed]) {
-        let previous = std::mem::take(&mut self.outvoted);
-        if doubters.is_empty() {
-            return;
-        }
-        let mut margins = BTreeMap::<_, isize>::new();
-        for instance in instances.iter().filter(|one| one.is_in_service()) {
-            for revision in instance.check.passed.iter() {
-                *margins.entry((protocol(instance), revision)).or_default() += 1;
-            }
-        }
-        let votes = || doubters.iter().filter_map(|one| Some((*one, failed_revisions(one).next()?)));
-        for (instance, revision) in votes().filter(|(one, _)| one.is_in_service()) {
-            *margins.entry((protocol(instance), revision)).or_default() -= 1;
-        }
-        for (instance, revision) in votes() {
-            let is_outvoted = margins.get(&(protocol(instance), revision)).is_some_and(|margin| *margin > 0);
-            self.outvoted.extend(ballot(instance).filter(|ballot| is_outvoted || previous.contains(ballot)));
-        }
-    }
 }
 
-/// Identifies a failing instance and the check that it fails.
-fn ballot(instance: &Listed) -> Option<(String, ArcStr)> {
-    Some((instance.metadata_id(), failed_revisions(instance).next()?.into()))
+/// Returns the protocol of a failing instance, and the revision of the check that it fails.
+fn ballot(instance: &Listed) -> Option<(&str, &str)> {
+    Some((protocol(instance), failed_revisions(instance).next()?))
+}
+
+/// Returns by how many the instances that have passed a check outnumber those that doubt it.
+///
+/// A minority proves nothing: the check may suit only the version of a canary. In a tie it is trusted,
+/// because a needless fallback costs latency, but staying with broken instances fails every call.
+fn margins<'a>(instances: &'a InstanceList, failing: &[&'a Listed]) -> BTreeMap<(&'a str, &'a str), isize> {
+    let mut margins = BTreeMap::new();
+    for instance in instances.iter().filter(|one| one.is_in_service()) {
+        for revision in instance.check.passed.iter() {
+            *margins.entry((protocol(instance), revision)).or_default() += 1;
+        }
+    }
+    let doubters = failing.iter().copied().filter(|one| one.is_in_service() && doubts_check(one));
+    for key in doubters.filter_map(ballot) {
+        *margins.entry(key).or_default() -= 1;
+    }
+    margins
 }
 
 fn update(

@@ -317,20 +317,37 @@ fn a_member_without_a_quorum_falls_back_on_its_own_verdicts() {
 
 #[test]
 fn an_instance_that_was_broken_before_its_check_keeps_no_callers_but_a_canary_moves_none() {
-    for (broken, is_moved) in [(1, true), (2, false)] {
+    for (broken, total, is_moved) in [(1, 3, true), (1, 2, true), (2, 3, false)] {
         let mut sites = Sites::with(0, 2, None);
         bind(&mut sites.west, "NONE", None);
         sites.run(1);
-        (0..3).for_each(|port| sites.west.start(port, 0, usize::from(port)));
+        (0..total).for_each(|port| sites.west.start(port, 0, usize::from(port)));
         fail(&mut sites.west, 0..broken);
-        assert_eq!(sites.settled(), [0, 1, 2]);
+        assert_eq!(sites.settled(), Vec::from_iter(0..total));
         bind(&mut sites.west, "TCP", None);
-        assert_eq!(sites.settled(), Vec::from_iter(broken..3));
-        fail(&mut sites.west, broken..3);
+        assert_eq!(sites.settled(), Vec::from_iter(broken..total));
+        fail(&mut sites.west, broken..total);
         assert_eq!(sites.settled(), if is_moved { east(2) } else { vec![0, 1, 2] });
-        (broken..3).for_each(|port| sites.west.stop(port));
+        (broken..total).for_each(|port| sites.west.stop(port));
         assert_eq!(sites.settled(), if is_moved { east(2) } else { vec![0, 1] });
     }
+}
+
+#[test]
+fn changing_the_check_in_an_outage_returns_no_caller_until_an_instance_passes() {
+    let mut sites = Sites::with(2, 2, None);
+    fail(&mut sites.west, 0..2);
+    assert_eq!(sites.settled(), east(2));
+    for kind in ["TCP", "GRPC", "REDIS"] {
+        bind(&mut sites.west, kind, None);
+        assert_eq!(sites.run(30), [east(2)], "{kind}");
+    }
+    sites.west.sick.clear();
+    assert_eq!(sites.settled(), [0, 1]);
+    // The outage is forgotten, so a wrong check moves no caller.
+    bind(&mut sites.west, "MYSQL", None);
+    fail(&mut sites.west, 0..2);
+    assert_eq!(sites.settled(), [0, 1]);
 }
 
 fn set_evacuated(cluster: &mut Cluster, is_evacuated: bool) {
