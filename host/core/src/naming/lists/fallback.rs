@@ -140,10 +140,14 @@ impl ServiceSnapshot {
         }
         let ClusterCapacity { tally, failure } = fallback.capacity.of(&clusters);
         let failure = failure?;
+        // In an evacuation, maintenance explains the failures better than a cut between the sites does.
+        let is_expected = self.is_evacuated() && tally.working == 0;
         let replace = |since: Millis, working: usize| {
-            let ranks = fallback.rank(since).into_iter();
-            let usable =
-                ranks.filter(|(drawbacks, _)| tally.in_service == 0 || drawbacks.can_replace(working));
+            let usable = fallback.rank(since).into_iter().filter(|(drawbacks, _)| {
+                tally.in_service == 0
+                    || drawbacks.can_replace(working)
+                    || (is_expected && !drawbacks.is_last_resort)
+            });
             let mut lists =
                 usable.map(|(drawbacks, sites)| self.merged(fallback, (sites, drawbacks.is_last_resort)));
             lists.find(|list| has_at_least(list, working.max(1)))

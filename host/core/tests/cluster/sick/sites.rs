@@ -397,6 +397,37 @@ fn an_evacuation_needs_working_copies_of_the_last_ten_seconds() {
 }
 
 #[test]
+fn an_evacuation_returns_no_caller_to_failing_instances_while_the_other_site_is_silent() {
+    for is_cut_first in [false, true] {
+        let mut sites = Sites::with(2, 2, None);
+        set_evacuated(&mut sites.west, true);
+        if is_cut_first {
+            sites.link = Link::Cut;
+            assert_eq!(sites.settled(), [0, 1]);
+        }
+        fail(&mut sites.west, 0..2);
+        assert_eq!(sites.settled(), east(2));
+        sites.link = Link::Cut;
+        assert_eq!(sites.run(120), [east(2)]);
+        sites.west.sick.remove(&0);
+        assert_eq!(sites.settled(), [0]);
+        fail(&mut sites.west, 0..1);
+        assert_eq!(sites.settled(), east(2));
+        set_evacuated(&mut sites.west, false);
+        assert_eq!(sites.run(1), [east(2), vec![0, 1]]);
+    }
+}
+
+#[test]
+fn an_evacuation_moves_no_caller_from_failing_instances_to_failing_copies() {
+    let mut sites = Sites::with(2, 2, None);
+    set_evacuated(&mut sites.west, true);
+    fail(&mut sites.west, 0..2);
+    fail(&mut sites.east, EAST..EAST + 2);
+    assert_eq!(sites.settled(), [0, 1]);
+}
+
+#[test]
 fn two_sites_that_evacuate_at_once_keep_their_own_calls() {
     let mut sites = Sites::with(2, 2, None);
     set_evacuated(&mut sites.west, true);
