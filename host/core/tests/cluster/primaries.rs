@@ -105,6 +105,20 @@ fn a_primary_that_thaws_before_it_has_failed_keeps_the_writers() {
 }
 
 #[test]
+fn a_demoted_primary_gets_no_writers_if_its_failure_is_committed_late() {
+    for next in [Locked, Frozen] {
+        let mut world = with_primary_a();
+        world.delay_health_writes(10_000);
+        world.set_server(A, ReadOnly);
+        world.wait(5_000);
+        world.set_server(A, next);
+        assert_next(&mut world, MINUTE, &[&[A], NOTHING]);
+        world.set_server(A, Writable);
+        assert_next(&mut world, MINUTE, &[NOTHING, &[A]]);
+    }
+}
+
+#[test]
 fn a_restart_of_the_new_primary_gives_the_former_one_no_writers() {
     let mut world = after_a_failover();
     world.set_server(B, Stopped);

@@ -90,7 +90,9 @@ impl HealthChecks {
         let is_superseded = subject.is_superseded_primary(committed);
         let has_single_primary = self.has_single_primary(subject);
         let rejected_role = if healthy {
-            None
+            // Only a pass ends a rejection. Its failure is a separate write that may still be under way, and
+            // the server would then look like a lagging replica, which can be shown as healthy.
+            committed.rejected_role_name().filter(|_| !verdict.outcome.is_pass())
         } else {
             subject.rejected_role(&verdict, committed, had_role, has_single_primary)
         };

@@ -54,6 +54,8 @@ pub(super) struct Databases {
     lost_routes: Vec<(usize, u16)>,
     /// Whether every proposal to create the record is lost.
     loses_first_record: bool,
+    /// The time by which changes of health are committed later than other writes.
+    health_delay: u64,
     /// That of each running member, and its incarnation.
     fitness: BTreeMap<usize, (u64, Fitness)>,
     pub(super) writers: Writers,
@@ -203,6 +205,10 @@ impl World {
         self.databases.loses_first_record = is_lost;
     }
 
+    pub(crate) fn delay_health_writes(&mut self, millis: u64) {
+        self.databases.health_delay = millis;
+    }
+
     pub(crate) fn set_server(&mut self, port: u16, state: Server) {
         self.trace(format_args!("server {port} is {state:?}"));
         self.observe_writers();
@@ -298,6 +304,7 @@ impl World {
         let delay = match luck {
             0 => return,
             1 => self.up_to(MAX_WRITE_DELAY),
+            _ if matches!(command, Command::SetHealth { .. }) => 5 + self.databases.health_delay,
             _ => 5,
         };
         self.schedule(delay, Event::Database(DatabaseEvent::Commit { node, command: command.clone() }));
