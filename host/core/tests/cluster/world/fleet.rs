@@ -55,7 +55,7 @@ pub(super) struct Process {
     pub(super) replaced_another: Option<u64>,
     /// Whether all nodes were ready at its start, and none listed its address.
     pub(super) has_free_address: bool,
-    /// Whether all nodes have shown it as passing.
+    /// Whether all nodes have shown it as registered and passing.
     pub(super) is_in_service: bool,
     /// Its client, and the node and the incarnation that it has registered with.
     session: Option<(ClientId, usize, u64)>,
@@ -94,7 +94,7 @@ impl Fleet {
         self.processes.iter().rfind(|process| process.port == port).unwrap()
     }
 
-    fn instance(&self, index: usize) -> Instance {
+    pub(super) fn instance(&self, index: usize) -> Instance {
         Instance { weight: index as f64 + 1.0, ..Instance::new(FLEET_IP, self.processes[index].port) }
     }
 

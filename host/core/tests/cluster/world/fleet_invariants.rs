@@ -172,13 +172,21 @@ impl World {
         for index in self.fleet.running() {
             let process = &self.fleet.processes[index];
             let is_warm = self.now > process.works.start.saturating_add(VERDICT_IN_FLIGHT);
-            if is_warm && !process.is_in_service && self.all_show(index, Passing) {
+            if is_warm && !process.is_in_service && self.all_have_pass(index) {
                 self.fleet.processes[index].is_in_service = true;
                 if self.has_bug(InjectedBug::KeepsAnOldState) {
                     self.fleet.old_list = self.fleet_list(0).cloned();
                 }
             }
         }
+    }
+
+    /// Returns whether all nodes have the pass of a live registration of a process. The pass in a saved list
+    /// may be one that a crash has kept from the others, whose older record then replaces it.
+    fn all_have_pass(&self, index: usize) -> bool {
+        let instance = self.fleet.instance(index);
+        self.all_show(index, Passing)
+            && (0..self.plan.nodes).all(|node| !self.origins_at(node).is_departing(&instance))
     }
 
     fn assert_no_drain_is_inherited(&self, node: usize) {
