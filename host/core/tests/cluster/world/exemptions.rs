@@ -88,6 +88,11 @@ impl World {
         fault.is_some_and(|at| self.now < at + RECOVERS_WITHIN)
     }
 
+    /// Returns whether a node's lists may be out of date because of a network fault.
+    pub(super) fn may_have_missed_writes(&self) -> bool {
+        self.is_recent(self.last_network_fault())
+    }
+
     pub(super) fn last_lost_message(&self) -> Option<u64> {
         let mut sides = self.side.iter().chain(self.http.iter().map(|client| &client.side));
         let is_split = sides.any(|side| *side != self.side[0]) || self.absence.has_frozen_nodes();

@@ -55,7 +55,7 @@ pub(super) struct Process {
     pub(super) replaced_another: Option<u64>,
     /// Whether all nodes were ready at its start, and none listed its address.
     pub(super) has_free_address: bool,
-    /// Whether all nodes have shown it as registered and passing.
+    /// Whether all nodes have shown it as registered and passing, since it was last a newcomer.
     pub(super) is_in_service: bool,
     /// Its client, and the node and the incarnation that it has registered with.
     session: Option<(ClientId, usize, u64)>,
@@ -266,9 +266,12 @@ impl World {
         }
         let listed = self.fleet_list(node).and_then(|list| list.find(FLEET_IP, port, "DEFAULT"));
         let replaces_another = listed.is_some_and(|listed| listed.weight != instance.weight);
+        // A node that has missed its last registration must take it for a newcomer. A mere restart must not.
+        let is_newcomer = listed.is_none() && self.may_have_missed_writes();
         let bindings = self.bindings_at(node);
         let incarnation = self.incarnation(node);
         let process = &mut self.fleet.processes[index];
+        process.is_in_service &= !is_newcomer;
         process.newcomer_under.take_if(|known| *known != bindings);
         process.replaced_another = process.replaced_another.max(replaces_another.then_some(self.now));
         process.session = Some((client.clone(), node, incarnation));
