@@ -3,6 +3,7 @@
 use super::{Event, HOLD_ENDED_AT, InjectedBug, World};
 use muster_core::check_binding::{BindingScope, BoundCheck};
 use muster_core::check_state::CheckState;
+use muster_core::cluster::NodeId;
 use muster_core::naming::{Heartbeat, ProbeJob, ServiceSnapshot};
 use muster_core::persist::Command;
 use muster_core::plugin::Outcome;
@@ -154,6 +155,14 @@ impl World {
             let listed = self.fleet_list(node).and_then(|list| list.find(FLEET_IP, own.port, "DEFAULT"));
             listed.is_some_and(|one| one.weight == own.weight && one.check_state() == Some(state))
         })
+    }
+
+    /// Returns whether the process of an instance is connected to a member that is down in a node's view.
+    pub(super) fn seems_holder_down(&self, node: usize, instance: &Instance) -> bool {
+        let Some((ClientId::Connection(_), holder, _)) = &self.fleet.process(instance).session else {
+            return false;
+        };
+        *holder != node && self.view(node).is_some_and(|view| !view.is_serving(NodeId(*holder as u64 + 1)))
     }
 
     /// Returns the number of changes of the binding that a node has applied.

@@ -207,7 +207,9 @@ impl World {
     fn assert_newcomers_held_back(&self, node: usize) {
         let Some(list) = self.fleet_list(node) else { return };
         let origins = self.origins_at(node);
-        if !list.instances.iter().any(|one| is_passing(one) && one.enabled && !origins.is_departing(one)) {
+        // The origin is that of the address, which an older, hidden registration may keep listed.
+        let is_live = |one: &Listed| !origins.is_departing(one) && !self.seems_holder_down(node, one);
+        if !list.instances.iter().any(|one| is_passing(one) && one.enabled && is_live(one)) {
             return;
         }
         let called = self.called(list);
