@@ -107,7 +107,7 @@ fn print_status(client: &ServiceClient<'_>, status: &PrimaryStatus) {
     };
     rows(&["ADDRESS", "CLUSTER", "GETS WRITERS"], status.rivals.iter().map(cells));
     print_line("\nDemote, stop or disable all but the right server.");
-    print_line(&format!("Unless writers get that one, run `muster service primary {arguments} HOST:PORT`."));
+    print_line(&format!("If that is one of these, run `muster service primary {arguments} HOST:PORT`."));
     if status.is_implied {
         print_line(&format!(
             "If they are shards, run `muster service update {arguments} --single-primary=false`."

@@ -62,9 +62,7 @@ impl<'a> PrimaryRules<'a> {
         let known = self.record.servers().get(&id);
         let role = known.and_then(ServerRecord::role);
         match known {
-            _ if is_admitted && (self.doubts.contains(&id) || self.record.is_disputed()) => {
-                Some(Correction::Reject(ListedRole::Unknown))
-            }
+            _ if is_admitted && self.doubts.contains(&id) => Some(Correction::Reject(ListedRole::Unknown)),
             Some(known) if is_admitted && known.can_take_writes() => {
                 // Stale facts may be those of a server that has been demoted since.
                 let lacks_role = published != Some(Role::Primary) && inputs.facts != FactAge::Stale;

@@ -6,8 +6,6 @@
 //!    that replica.
 //! 3. Any other server gets no calls.
 //!
-//! A promotion that no member has watched *disputes* the record, and writers then get no server.
-//!
 //! Members only report what their probes saw. The record makes every decision as a part of the replicated
 //! state machine, so neither an old copy of the list nor two simultaneous probes can change the answer.
 //!
@@ -70,10 +68,6 @@ pub struct RoleReport {
     pub awaits_others: bool,
     /// Whether the service declares a single primary, which its check would otherwise only imply.
     pub is_declared: bool,
-    /// Whether the member has had a gap, such as a start or a lost quorum, since its probe last agreed with
-    /// the record.
-    #[serde(default)]
-    pub follows_gap: bool,
     /// Whether it is disabled. Only the rules of [`v1`] ask.
     #[serde(skip)]
     pub is_disabled: bool,
@@ -176,11 +170,6 @@ impl PrimaryRecord {
         self.servers.get(server).is_some_and(ServerRecord::is_admitted)
     }
 
-    /// Returns whether the recorded server gets no calls, because another one may have replaced it.
-    pub(crate) fn is_disputed(&self) -> bool {
-        self.servers.values().any(|known| known.disputes_record)
-    }
-
     /// Returns whether a replica gets readers while it passes.
     pub fn admits_readers(&self, server: &ServerRecord) -> bool {
         self.primary.is_none() || server.is_reader || server.is_admitted()
@@ -227,7 +216,6 @@ impl PrimaryRecord {
         if self.revision_of(server) != report.revision {
             return;
         }
-        let was_follower = self.servers.get(server).is_some_and(|known| known.standing == Standing::Follower);
         match &report.observation {
             Some(observation) => self.observe(server, observation.clone(), false),
             None if report.is_unchecked => {
@@ -236,9 +224,6 @@ impl PrimaryRecord {
             }
             None if self.is_recorded(server) => self.observe(server, ServerObservation::default(), true),
             None => drop(self.servers.remove(server)),
-        }
-        if let Some(known) = self.servers.get_mut(server) {
-            known.disputes_record |= report.follows_gap && was_follower && known.is_candidate();
         }
         if report.has_waited {
             self.end_wait(server);
@@ -262,12 +247,7 @@ impl PrimaryRecord {
             self.hand_over(server, at);
         }
         self.exclude(|known| known.standing == Standing::Promoted);
-        self.end_disputes();
         Ok(())
-    }
-
-    fn end_disputes(&mut self) {
-        self.servers.values_mut().for_each(|known| known.disputes_record = false);
     }
 
     fn is_recorded(&self, server: &str) -> bool {
@@ -308,7 +288,6 @@ impl PrimaryRecord {
         {
             (known.standing, known.standing_revision) = (standing, known.revision);
             known.is_reader = false;
-            known.disputes_record &= standing != Standing::Follower;
         }
     }
 

@@ -35,15 +35,11 @@ impl PrimaryRecord {
         self.exclude(|one| {
             one.standing == Inherited && (is_replica(one) || (has_heir && !one.can_take_writes()))
         });
-        self.exclude_strays();
         self.update_standings();
         if let Some(successor) = self.successor().map(|(server, _)| server.clone()) {
             self.hand_over(&successor, at);
         }
         self.awaits_probes &= self.primary.is_none();
-        if self.primary.is_none() {
-            self.end_disputes();
-        }
     }
 
     /// Ends the dormancy, if the service has a replica or declares a single primary. Returns whether it has.
@@ -58,22 +54,6 @@ impl PrimaryRecord {
             }
         }
         !self.is_dormant
-    }
-
-    /// Takes the writers from inherited servers once all replicas stream from another writable one. Shards
-    /// keep them, because each has replicas of its own.
-    fn exclude_strays(&mut self) {
-        // A replica that is down or has yet to name its source may be that of another shard.
-        let may_stream = |one: &&ServerRecord| {
-            one.last_upstream.is_some() || (is_replica(one) && one.observation.has_link != Some(false))
-        };
-        let mut replicas = self.servers.values().filter(may_stream);
-        let Some((source, known)) = replicas.next().and_then(|first| self.origin(first)) else { return };
-        if known.is_candidate() && replicas.all(|one| self.streams_from(one, source)) {
-            let mut strays = self.select(|one| one.standing == Inherited);
-            strays.retain(|server| server != source);
-            strays.iter().for_each(|server| self.set_standing(server, Outsider));
-        }
     }
 
     /// Finds the server that each source names. A source that matches none, or several, names none.
@@ -239,24 +219,17 @@ impl PrimaryRecord {
     /// Returns the server that takes an empty record.
     fn first_primary(&self) -> Option<Server<'_>> {
         let mut inherited = self.servers.iter().filter(|(_, known)| known.standing == Inherited);
-        if let Some(heir @ (server, known)) = inherited.next() {
-            // The real primary may have yet to be registered.
-            let may_be_stray = self.has_source_other_than(server)
-                && !self.servers.values().any(|one| self.streams_from(one, server));
-            let may_be_replica = known.observation.lacks_role();
-            return (inherited.next().is_none() && !may_be_replica && !may_be_stray).then_some(heir);
+        if let Some(heir) = inherited.next() {
+            // Until its role is known, it may be a replica.
+            return (inherited.next().is_none() && !heir.1.observation.lacks_role()).then_some(heir);
         }
         let mut rivals = self.rivals();
         let only = rivals.next().filter(|(_, known)| known.is_candidate() && rivals.next().is_none())?;
-        (!self.has_source_other_than(only.0)).then_some(only)
-    }
-
-    /// Returns whether a replica last streamed from another source than this server.
-    fn has_source_other_than(&self, server: &str) -> bool {
-        self.servers.values().any(|one| match one.observation.source {
-            Some(_) => is_replica(one) && !self.streams_from(one, server),
+        let has_other_source = |one: &ServerRecord| match one.observation.source {
+            Some(_) => is_replica(one) && !self.streams_from(one, only.0),
             None => one.has_outside_source && !one.is_writable(),
-        })
+        };
+        (!self.servers.values().any(has_other_source)).then_some(only)
     }
 
     /// Moves the record. Only the servers that stream from the successor are its followers.
@@ -265,7 +238,6 @@ impl PrimaryRecord {
         let is_first = self.primary.is_none();
         self.exclude(|known| !is_first || known.standing != Follower);
         self.servers.values_mut().for_each(|known| known.has_changed_over = false);
-        self.end_disputes();
         self.primary = Some(RecordedServer { server: successor.to_owned(), since: at });
         self.awaits_probes = false;
         self.set_standing(successor, Recorded);

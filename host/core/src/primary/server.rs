@@ -102,10 +102,6 @@ pub struct ServerRecord {
     pub(super) has_changed_over: bool,
     /// Whether it is a follower that had a link when the recorded server last worked.
     pub(super) is_reader: bool,
-    /// Whether it was promoted during a gap. The recorded server may have failed and returned meanwhile, and
-    /// nothing tells that from a replica that was detached for a test.
-    #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) disputes_record: bool,
     /// Whether it is the recorded server, and is no longer registered.
     pub is_deregistered: bool,
     /// Changes whenever a probe that started earlier must not count.
@@ -124,7 +120,6 @@ impl ServerRecord {
             has_outside_source: false,
             has_changed_over: false,
             is_reader: false,
-            disputes_record: false,
             is_deregistered: false,
             revision,
             standing_revision: revision,

@@ -2,8 +2,7 @@
 //! could not record anything.
 //!
 //! - A member that is cut off doubts the recorded server once it sees a failure or a promotion.
-//! - After such a gap, it probes every server once, also those of other members. A promotion that it finds
-//!   then disputes the record.
+//! - After such a gap, it probes every server once, also those of other members.
 //! - After a start, it serves no list of the service until those probes have ended.
 
 use super::outdated_facts::CUT_OFF_GRACE;
@@ -73,9 +72,7 @@ impl HealthChecks {
     /// Has all servers of the services with a recorded primary probed here.
     pub(super) fn request_surveys(&mut self, now: Millis) {
         let primaries = &mut self.primaries;
-        let recorded = primaries.by_service.iter_mut().filter(|(_, one)| one.record.primary().is_some());
-        for (service, local) in recorded {
-            local.unconfirmed = local.record.servers().keys().cloned().collect();
+        for (service, _) in primaries.by_service.iter().filter(|(_, one)| one.record.primary().is_some()) {
             primaries.surveys.due.insert(service.clone());
             primaries.surveys.ends_at = Some(now + SURVEY_TIMEOUT);
             primaries.due.insert(service.clone());

@@ -30,8 +30,6 @@ pub(super) struct LocalRecord {
     absent_since: BTreeMap<String, Millis>,
     /// The admitted servers that get no writers here, because this member could not report what it saw.
     pub doubts: BTreeSet<String>,
-    /// The servers of which no probe has agreed with the record since this member's last gap.
-    pub unconfirmed: BTreeSet<String>,
 }
 
 impl LocalRecord {
@@ -116,9 +114,8 @@ impl HealthChecks {
         if let Some(former) = former.filter(|former| Some(*former) != primary) {
             tracing::info!(service = %service.key, former, primary, "recorded primary changed");
         }
-        let (waits, absent_since, mut doubts, unconfirmed) = previous
-            .map(|local| (local.waits, local.absent_since, local.doubts, local.unconfirmed))
-            .unwrap_or_default();
+        let (waits, absent_since, mut doubts) =
+            previous.map(|local| (local.waits, local.absent_since, local.doubts)).unwrap_or_default();
         let wait_since = |server: &String| {
             let wait = stored.wait_of(server)?;
             let known = waits.get(server).filter(|(known, _)| *known == wait);
@@ -126,7 +123,7 @@ impl HealthChecks {
         };
         let waits = record.servers().keys().filter_map(wait_since).collect();
         doubts.retain(|server| record.admits(server));
-        let local = LocalRecord { stored, record, waits, absent_since, doubts, unconfirmed };
+        let local = LocalRecord { stored, record, waits, absent_since, doubts };
         self.primaries.by_service.insert(service.key.clone(), local);
         self.primaries.due.insert(service.key.clone());
     }

@@ -22,7 +22,6 @@ impl LocalRecord {
             observation: Some(observation),
             awaits_others: lacks_servers(&self.record, subject.service, &server),
             is_declared: subject.expects_single_primary(),
-            follows_gap: self.unconfirmed.contains(&server),
             is_disabled: !subject.is_enabled(),
             server,
             ..RoleReport::default()
@@ -129,14 +128,10 @@ impl HealthChecks {
         let server = subject.instance.metadata_id();
         let known = record.servers().get(&server);
         let Some((observation, is_confirmed)) = self.observe(id, known, check, is_healthy) else { return };
-        let Some(local) = self.primaries.by_service.get_mut(service) else { return };
-        let is_known = known.is_some_and(|known| known.observation == observation);
-        if is_confirmed && is_known {
-            local.unconfirmed.remove(&server);
-        }
+        let Some(local) = self.primaries.by_service.get(service) else { return };
         let has_waited = local.has_waited(now, &server);
         // Applying a report visits every server, and a pool may have many.
-        let is_news = !is_known
+        let is_news = known.is_none_or(|known| known.observation != observation)
             || has_waited
             || record.primary().is_some_and(|primary| primary.server == server)
             || (record.is_dormant() && subject.expects_single_primary())

@@ -9,8 +9,7 @@
 //! 3. Spare the failing instances that neither a passing one nor imported ones replace: show them as healthy.
 //! 4. Apply the protection threshold.
 //! 5. Omit the failing instances that are still shown as unhealthy. A filter gets the list before this step.
-//!    A recorded primary, or else a rival, stays if the list would be empty, because some SDKs would then
-//!    keep their last one.
+//!    A recorded primary stays if the list would be empty, because some SDKs would then keep their last one.
 
 use super::capacity::{bound_threshold, protocol};
 use super::query::{
@@ -22,6 +21,7 @@ use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
 use crate::listed::{Health, Listed};
+use crate::primary::PrimaryRecord;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -335,18 +335,12 @@ impl ServiceSnapshot {
                 one.calls = Calls::Excluded(ExclusionStep::Failing);
             }
         }
-        if let Some(record) = self.primary_record()
+        if let Some(recorded) = self.primary_record().and_then(PrimaryRecord::primary)
             && instances.iter().all(|one| one.calls.exclusion().is_some())
+            && let Some(one) = instances.iter_mut().find(|one| one.instance.metadata_id() == recorded.server)
+            && one.calls == Calls::Excluded(ExclusionStep::Failing)
         {
-            let may_stay = |id: &str| match record.primary() {
-                Some(recorded) => recorded.server == id,
-                None => record.rivals().any(|(rival, _)| rival == id),
-            };
-            let mut omitted =
-                instances.iter_mut().filter(|one| one.calls == Calls::Excluded(ExclusionStep::Failing));
-            if let Some(one) = omitted.find(|one| may_stay(&one.instance.metadata_id())) {
-                one.calls = Calls::ShownUnhealthy;
-            }
+            one.calls = Calls::ShownUnhealthy;
         }
         Decision { instances, threshold }
     }

@@ -116,15 +116,11 @@ impl ServiceSnapshot {
             || self.primary_record().is_some_and(|record| !record.is_dormant() && !has_only_replicas(record))
     }
 
-    /// Returns the enabled instances that accept writes, and are not the recorded primary. One that disputes
-    /// the record counts even if it is disabled or down, because it still keeps the writers waiting.
+    /// Returns the enabled instances that accept writes, and are not the recorded primary.
     fn rivals(&self) -> Vec<&Listed> {
-        let Some(record) = self.primary_record() else { return Vec::new() };
-        let listed = |server: &str| self.instances.get_by_id(server);
-        let writable = record.rivals().filter(|(_, known)| !known.disputes_record);
-        let enabled = writable.filter_map(|(server, _)| listed(server)).filter(|one| one.enabled);
-        let disputing = record.servers().iter().filter(|(_, known)| known.disputes_record);
-        disputing.filter_map(|(server, _)| listed(server)).chain(enabled).collect()
+        let rivals = self.primary_record().into_iter().flat_map(PrimaryRecord::rivals);
+        let listed = rivals.filter_map(|(server, _)| self.instances.get_by_id(server));
+        listed.filter(|one| one.enabled).collect()
     }
 
     /// Returns the confirmed primaries, if the service has a single one. While another writable
