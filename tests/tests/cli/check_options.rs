@@ -155,9 +155,17 @@ fn binding_again_keeps_the_threshold_and_names_the_options_that_it_drops() {
     let node = Node::with(quick());
     let _target = provider(&node, "DEFAULT", 200);
     exits(&node, 0, "check bind TCP --protect-threshold 0.3 --interval 2s --fall 2");
-    prints(&node, 0, "check bind HTTP path=/up --fall 3", "the current binding has --interval 2s, and");
+    prints(&node, 0, "check bind HTTP path=/up --fall 3", "has --interval 2s, and its replacement does not");
     prints(&node, 0, "check list", "--fall 3 --protect-threshold 0.3 check bind\n");
     prints(&node, 0, "check bind HTTP path=/up --fall 3", "is unchanged");
+
+    write(&node, "[[binding]]\ntype = 'TCP'");
+    prints(&node, 0, "apply services.toml", "has --fall 3, and its replacement does not");
+    prints(&node, 0, "check list", "TCP - --protect-threshold 0.3 check bind\n");
+    prints(&node, 0, "apply services.toml", "no changes");
+    write(&node, "[[binding]]\ntype = 'TCP'\nprotect-threshold = 0");
+    exits(&node, 0, "apply services.toml");
+    prints(&node, 0, "check list", "TCP - - check bind\n");
 }
 
 #[test]

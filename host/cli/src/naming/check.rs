@@ -1,8 +1,9 @@
 //! `muster check`: changes the health checks that are bound to scopes.
 
 use super::check_list::namespace_id;
-use super::check_text::{chosen_settings, dropped_options, scope_arguments};
+use super::check_text::{chosen_settings, scope_arguments};
 use super::dry_run::DryRunArgs;
+use super::replaced_binding::inherit_options;
 use super::service::share;
 use super::timing::TimingArgs;
 use super::{check_list, comparison};
@@ -10,10 +11,10 @@ use crate::arguments::{non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::plugin::warn_of_missing_checks;
-use crate::{Failure, exit, print_line, runtime, warn};
+use crate::{Failure, exit, print_line, runtime};
 use muster_api::naming::{
-    BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, ListCheckBindings,
-    PlannedChecks, UnbindCheck, UndoCheckBinding,
+    BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, PlannedChecks, UnbindCheck,
+    UndoCheckBinding,
 };
 use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
 use muster_core::ids::PUBLIC;
@@ -183,14 +184,9 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         return Err(Failure::usage("type is not a setting; it is the first argument"));
     }
     let scope = binding.scope().await?;
-    let bindings = binding.server.call(&ListCheckBindings {}).await?.data;
-    let replaced = bindings.into_iter().find(|stored| stored.scope == scope).and_then(|stored| stored.check);
-    // Without its threshold, the next outage would send all calls to the last passing instance.
-    let kept_threshold =
-        replaced.as_ref().and_then(|check| check.protect_threshold).filter(|_| arguments.kind != "NONE");
     let settings = arguments.settings.iter().chain(&arguments.script);
     let settings = settings.map(|(key, value)| (key.clone(), json!(value))).collect();
-    let check = CheckDefinition {
+    let mut check = CheckDefinition {
         health_checker: HealthChecker { kind: arguments.kind.clone(), settings },
         port: arguments.port,
         port_key: arguments.port_key.clone(),
@@ -201,12 +197,9 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
         allow_empty: arguments.allow_empty,
         readiness: arguments.readiness,
         hide_failing: arguments.hide_failing,
-        protect_threshold: arguments.protect_threshold.or(kept_threshold).filter(|share| *share > 0.0),
+        protect_threshold: arguments.protect_threshold,
     };
-    let dropped = replaced.map(|replaced| dropped_options(&replaced, &check)).unwrap_or_default();
-    if !dropped.is_empty() && arguments.kind != "NONE" {
-        warn(format!("the current binding has {dropped}, and the new one does not; repeat what should stay"));
-    }
+    inherit_options(&binding.server, &scope, &mut check).await?;
     let may_lack_plugin = warn_of_missing_checks(&binding.server, &[&arguments.kind]).await;
     let request = CompareCheckBinding {
         scope: scope.clone(),

@@ -11,6 +11,7 @@ pub(super) mod instance;
 mod instance_args;
 mod primary;
 mod primary_warnings;
+mod replaced_binding;
 mod retire;
 pub(super) mod service;
 mod service_check;

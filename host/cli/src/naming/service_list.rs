@@ -124,7 +124,6 @@ pub(super) async fn run(scope: &ScopeArgs, pattern: &str, output: OutputArgs) ->
     output.table(&rows.iter().map(Row::to_json).collect::<Value>(), &columns, rows.iter().map(to_cells))
 }
 
-/// Returns the services that match `pattern`, and perhaps others.
 /// Converts a wildcard pattern to the regular expression that Nacos's list takes.
 fn name_expression(pattern: &str) -> Option<String> {
     let convert = |character: char| match character {
@@ -138,6 +137,7 @@ fn name_expression(pattern: &str) -> Option<String> {
     (!WildcardPattern::wildcard(pattern).matches_all()).then(|| format!("(?s)^{start}{end}"))
 }
 
+/// Returns the services that match `pattern`, and perhaps others.
 async fn fetch(scope: &ScopeArgs, pattern: &str) -> Result<Vec<Row>, Failure> {
     let namespace = scope.namespace_id().await?;
     let mut items = Vec::new();

@@ -2,6 +2,7 @@
 
 use super::plan::Action;
 use crate::naming::comparison::{changes, warn_of_gaps};
+use crate::naming::replaced_binding::inherit_options;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::naming::{BindCheck, BindingComparison, CheckDefinition, CompareCheckBinding, PlannedChecks};
@@ -40,10 +41,14 @@ impl BindingChange {
     ) -> Result<Option<Self>, Failure> {
         let DeclaredBinding { ref check, readiness, hide_failing } = *declared;
         let check = CheckDefinition { readiness, hide_failing, ..check.into() };
-        let request = BindCheck { scope: scope.clone(), check, force: true };
+        let mut request = BindCheck { scope: scope.clone(), check, force: true };
         let invalid = |reason| Failure::failed(format!("binding {scope}: {reason}\nnothing was changed"));
-        let comparison = comparison_of(&request, PlannedChecks::default(), Duration::ZERO);
-        let current = compare(server, &comparison).await.map_err(invalid)?;
+        let unprobed = |request: &BindCheck| comparison_of(request, PlannedChecks::default(), Duration::ZERO);
+        let mut current = compare(server, &unprobed(&request)).await.map_err(invalid)?;
+        if current.exists && !current.stored {
+            inherit_options(server, scope, &mut request.check).await.map_err(invalid)?;
+            current = compare(server, &unprobed(&request)).await.map_err(invalid)?;
+        }
         let action = if current.exists { Action::Update } else { Action::Create };
         Ok((!current.stored).then_some(Self { action, room: current.room, request }))
     }
