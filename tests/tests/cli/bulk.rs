@@ -233,3 +233,12 @@ fn a_slow_command_shows_its_progress_only_on_a_terminal() {
     let (status, output) = piped.finish(DEADLINE);
     assert!(status.success() && output.starts_with("ID"), "{output}");
 }
+
+#[test]
+fn apply_waits_for_a_rate_limit() {
+    let node = Node::with(Config::new().append("[limits]\nclient = 50\n"));
+    let services: String = (0..60).map(|index| format!("[[service]]\nname = 'limited-{index}'\n")).collect();
+    write(&node, &services);
+    exits(&node, 0, "apply services.toml");
+    prints(&node, 0, "apply services.toml", "no changes");
+}

@@ -125,7 +125,8 @@ impl NodeClient {
 }
 
 /// Returns `None` if the request has to be sent alone: a local command then adds the node's key. So does a
-/// read that has failed, which may have lacked room beside the others.
+/// read that has failed, which may have lacked room beside the others, and any request that was over a
+/// rate limit.
 fn unpack(
     request: &AdminRequest,
     BatchedResponse { status, headers, body }: BatchedResponse,
@@ -135,5 +136,7 @@ fn unpack(
     let response = builder.status(status).body(Bytes::from(body)).ok()?;
     let needs_key = response.status() == StatusCode::FORBIDDEN || headers.contains_key(REDACTED_HEADER);
     warn_if_stale(response.headers());
-    (!needs_key && (request.is_write || !response.status().is_server_error())).then_some(response)
+    let is_limited = response.status() == StatusCode::TOO_MANY_REQUESTS;
+    (!needs_key && !is_limited && (request.is_write || !response.status().is_server_error()))
+        .then_some(response)
 }

@@ -31,6 +31,10 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+/// The pause of a bulk command that has reached a rate limit. Source: the node's `Retry-After`.
+const RATE_LIMIT_WAIT: Duration = Duration::from_secs(1);
+/// Maximum number of those pauses for one request.
+const MAX_RATE_LIMIT_WAITS: usize = 30;
 /// Timeout for a request that the node may hold, such as a long poll.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
 /// Timeout for a file upload.
@@ -232,7 +236,16 @@ impl NodeClient {
     }
 
     async fn fetch(&self, request: &AdminRequest) -> Result<Response<Bytes>, NodeError> {
-        read_body(Box::pin(self.exchange(request)).await?).await
+        let mut waits = if self.batches.is_some() { MAX_RATE_LIMIT_WAITS } else { 0 };
+        loop {
+            let response = read_body(Box::pin(self.exchange(request)).await?).await?;
+            if response.status() != StatusCode::TOO_MANY_REQUESTS || waits == 0 {
+                return Ok(response);
+            }
+            // The node has not handled the request, so a write can be sent again too.
+            waits -= 1;
+            tokio::time::sleep(RATE_LIMIT_WAIT).await;
+        }
     }
 
     fn failure(&self, request: &AdminRequest, error: NodeError) -> RequestFailure {
