@@ -78,8 +78,8 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     Ok(())
 }
 
-/// Returns the user's cache of compiled plugins, unless it is in the data directory. That is often the home of
-/// the node's user, and `muster restore` needs it empty.
+/// Returns the user's cache of compiled plugins, unless it is in the data directory. That is often the
+/// home of the node's user, and `muster restore` needs it empty.
 fn user_cache(settings: &Settings) -> Option<PathBuf> {
     let data_dir = path::absolute(&settings.node.data_dir).ok()?;
     muster_authoring::user_cache().filter(|cache| !cache.starts_with(data_dir))

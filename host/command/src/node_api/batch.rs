@@ -54,7 +54,8 @@ fn batched(AdminRequest { method, path, body, .. }: &AdminRequest) -> BatchedReq
 }
 
 impl NodeClient {
-    /// Returns a client that sends requests in batches, if they are made at the same time and a batch takes them.
+    /// Returns a client that sends requests in batches, if they are made at the same time and a batch
+    /// takes them.
     pub fn batching(&self) -> Self {
         Self { batches: Some(Arc::default()), ..self.clone() }
     }
