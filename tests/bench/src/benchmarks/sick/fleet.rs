@@ -1,6 +1,6 @@
 //! Providers that fail and are replaced throughout, their subscribers, and the providers of one large outage.
 
-use super::ledger::{FIRST_TRANSIENT, Ledger, SUBSCRIBERS};
+use super::ledger::{Event, FIRST_TRANSIENT, Ledger, SUBSCRIBERS};
 use crate::check_target::Endpoint;
 use crate::grpc::{Session, payload};
 use crate::wait::with_timeout;
@@ -8,10 +8,11 @@ use bytes::Bytes;
 use serde_json::json;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use tokio::task::JoinSet;
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, sleep, sleep_until, timeout_at};
 
 /// One of them is steady, so that a failing instance always has a replacement.
 const SERVICE_SIZE: usize = 10;
@@ -96,19 +97,32 @@ impl Fleet {
 
     /// Replaces one provider after each lifetime. By turns, the old one is killed at once, or fails first.
     async fn keep_replacing(self: Arc<Self>, service: String, mut fails: bool) -> anyhow::Result<Infallible> {
-        let mut failing = JoinSet::new();
+        let mut leaving = JoinSet::new();
         loop {
             let provider = self.start_provider(self.new_address(), vec![service.clone()]).await?;
-            sleep(self.layout.lifetime).await;
-            if fails && self.ledger.is_listed(&service, provider.ip)? {
-                let fleet = self.clone();
-                failing.spawn(async move {
+            let ip = provider.ip;
+            let end = Instant::now() + self.layout.lifetime;
+            // A provider that is never listed counts with its lifetime.
+            let arrival =
+                async { timeout_at(end, self.ledger.until(&service, ip, true)).await.unwrap_or(Ok(())) };
+            self.ledger.time(Event::Start, arrival).await?;
+            sleep_until(end).await;
+            let fleet = self.clone();
+            if fails && self.ledger.is_listed(&service, ip)? {
+                leaving.spawn(async move {
                     provider.endpoint.fail();
-                    fleet.ledger.time(fleet.until_all(&[provider], false)).await
+                    fleet.ledger.time(Event::Failure, fleet.until_all(&[provider], false)).await
+                });
+            } else {
+                drop(provider);
+                let service = service.clone();
+                leaving.spawn(async move {
+                    let removal = fleet.ledger.until(&service, ip, false);
+                    fleet.ledger.time(Event::Kill, with_timeout("a killed provider to leave", removal)).await
                 });
             }
             fails = !fails;
-            while let Some(ended) = failing.try_join_next() {
+            while let Some(ended) = leaving.try_join_next() {
                 ended??;
             }
         }
@@ -141,6 +155,11 @@ impl Fleet {
             Ok(())
         })
         .await
+    }
+
+    /// Returns the addresses that replaceable providers have had so far.
+    pub(super) fn used_addresses(&self) -> Range<Ipv4Addr> {
+        FIRST_TRANSIENT..self.next_address.load(Ordering::Relaxed).into()
     }
 
     fn new_address(&self) -> Ipv4Addr {

@@ -1,4 +1,4 @@
-//! What the subscribers were told, and how long each failure took to reach them.
+//! What the subscribers were told, and how long each change took to reach them.
 
 use crate::cluster::MEMBERS;
 use crate::grpc::payload::Payload;
@@ -38,17 +38,26 @@ struct Host {
     healthy: bool,
 }
 
+/// What happens to a provider.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    Start,
+    Failure,
+    Kill,
+}
+
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Failure {
+pub(super) struct Change {
+    pub(super) event: Event,
     pub(super) start: Instant,
-    /// `None` while a subscriber still has the instance.
+    /// `None` until it has reached all subscribers.
     pub(super) delay: Option<Duration>,
 }
 
 #[derive(Debug)]
 pub(super) struct Ledger {
     services: BTreeMap<String, watch::Sender<Lists>>,
-    failures: Mutex<Vec<Failure>>,
+    changes: Mutex<Vec<Change>>,
     /// Pushes that took a steady provider from a list.
     wrong_removals: AtomicUsize,
     emptied_lists: AtomicUsize,
@@ -58,7 +67,7 @@ impl Ledger {
     pub(super) fn new(services: impl IntoIterator<Item = String>) -> Self {
         Self {
             services: services.into_iter().map(|name| (name, watch::Sender::default())).collect(),
-            failures: Mutex::default(),
+            changes: Mutex::default(),
             wrong_removals: AtomicUsize::new(0),
             emptied_lists: AtomicUsize::new(0),
         }
@@ -97,6 +106,12 @@ impl Ledger {
         Ok(self.lists(service)?.borrow().iter().all(|list| list.contains(&ip)))
     }
 
+    /// Returns how often an address of `range` is in a subscriber's list.
+    pub(super) fn count_listed(&self, range: &Range<Ipv4Addr>) -> usize {
+        let count = |lists: &Lists| lists.iter().map(|list| list.range(range.clone()).count()).sum::<usize>();
+        self.services.values().map(|lists| count(&lists.borrow())).sum()
+    }
+
     /// Waits until all subscribers have this instance or, without `is_listed`, none has.
     pub(super) async fn until(&self, service: &str, ip: Ipv4Addr, is_listed: bool) -> anyhow::Result<()> {
         let mut lists = self.lists(service)?.subscribe();
@@ -104,26 +119,35 @@ impl Ledger {
         Ok(())
     }
 
-    /// Records a failure that starts now, and ends with `removal`.
-    pub(super) async fn time(&self, removal: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    /// Records a change that starts now, and has reached all subscribers after `arrival`.
+    pub(super) async fn time(
+        &self,
+        event: Event,
+        arrival: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
         let start = Instant::now();
         let index = {
-            let mut failures = self.lock_failures();
-            failures.push(Failure { start, delay: None });
-            failures.len() - 1
+            let mut changes = self.lock_changes();
+            changes.push(Change { event, start, delay: None });
+            changes.len() - 1
         };
-        removal.await?;
-        self.lock_failures()[index].delay = Some(start.elapsed());
+        arrival.await?;
+        self.lock_changes()[index].delay = Some(start.elapsed());
         Ok(())
     }
 
-    /// Returns the failures that started in `period`.
-    pub(super) fn failures(&self, period: &Range<Instant>) -> Vec<Failure> {
-        self.lock_failures().iter().filter(|failure| period.contains(&failure.start)).copied().collect()
+    /// Returns the changes that started in `period`.
+    pub(super) fn changes(&self, period: &Range<Instant>) -> Vec<Change> {
+        self.lock_changes().iter().filter(|change| period.contains(&change.start)).copied().collect()
     }
 
-    fn lock_failures(&self) -> MutexGuard<'_, Vec<Failure>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the failures that started in `period`.
+    pub(super) fn failures(&self, period: &Range<Instant>) -> Vec<Change> {
+        self.changes(period).into_iter().filter(|change| change.event == Event::Failure).collect()
+    }
+
+    fn lock_changes(&self) -> MutexGuard<'_, Vec<Change>> {
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn wrong_removals(&self) -> usize {

@@ -10,7 +10,7 @@ use crate::report::{Series, grouped};
 use clap::ValueEnum;
 use fleet::Layout;
 use std::time::Duration;
-use trial::Row;
+use trial::{Outcome, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Case {
@@ -22,6 +22,8 @@ pub(crate) enum Case {
     NoQuorum,
     /// Durable writes for instances that fail and stop
     Writes,
+    /// Two hours, with a minute of starvation and a minute of slow syncs in every quarter of an hour
+    Churn,
 }
 
 impl Case {
@@ -39,7 +41,10 @@ pub(super) async fn run(
     cases: &[Case],
     instances: Option<usize>,
 ) -> anyhow::Result<()> {
-    let all = context.size(Case::value_variants(), &[Case::SlowDisk, Case::Writes]);
+    let all = context.size(
+        &[Case::SlowDisk, Case::Starved, Case::NoQuorum, Case::Writes][..],
+        &[Case::SlowDisk, Case::Writes],
+    );
     let mut failures = Vec::new();
     for &case in if cases.is_empty() { all } else { cases } {
         let layout = Layout {
@@ -57,7 +62,11 @@ pub(super) async fn run(
 
 async fn compare(context: &mut Context, case: Case, layout: Layout) -> anyhow::Result<()> {
     let sick = trial::run(context, case, layout, true).await?;
-    let control = trial::run(context, case, layout, false).await?;
+    // The time between its faults is the control of the churn.
+    let control = match case {
+        Case::Churn => Outcome::default(),
+        _ => trial::run(context, case, layout, false).await?,
+    };
     let series = |row: &Row| Series::new(vec![row.value], row.unit);
     for row in &sick.rows {
         let same = control.rows.iter().filter(|other| other.name == row.name);

@@ -1,4 +1,4 @@
-/* Preloaded into a node: every sync takes DELAY_MS longer. */
+/* Preloaded into a node: while the file SWITCH exists, every sync takes DELAY_MS longer. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <sys/syscall.h>
@@ -7,7 +7,9 @@
 
 static int sync_late(long call, int file) {
     struct timespec rest = {DELAY_MS / 1000, DELAY_MS % 1000 * 1000000L};
-    while (nanosleep(&rest, &rest) != 0 && errno == EINTR) {}
+    if (access(SWITCH, F_OK) == 0) {
+        while (nanosleep(&rest, &rest) != 0 && errno == EINTR) {}
+    }
     return syscall(call, file);
 }
 

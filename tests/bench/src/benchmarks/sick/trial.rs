@@ -1,7 +1,8 @@
 //! One run of a case: with its fault, or as the control.
 
+use super::Case;
 use super::fleet::{Fleet, Layout};
-use super::{Case, slow_disk};
+use super::slow_disk::{self, Disk};
 use crate::cluster::{Cluster, LEADER, leader_and_follower};
 use crate::context::Context;
 use crate::metrics::Metrics;
@@ -21,6 +22,8 @@ const SYNC_DELAY: Duration = Duration::from_millis(250);
 const STARVATION: f64 = 3.0;
 /// The phases after a fault cover the clean-up that it causes, which starts after one to two minutes.
 const AFTERMATH_SECONDS: u64 = 180;
+/// The time after a fault within which the lists must be right.
+const RECOVERY: Duration = Duration::from_secs(30);
 const WRITE_COUNTERS: [(&str, &str); 4] = [
     ("verdicts written", r#"muster_background_rows_total{kind="verdict"}"#),
     ("commands with verdicts", r#"muster_background_writes_total{kind="verdict"}"#),
@@ -35,7 +38,7 @@ pub(super) struct Row {
     pub(super) unit: &'static str,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) rows: Vec<Row>,
     pub(super) emptied_lists: usize,
@@ -46,6 +49,8 @@ struct Trial<'a> {
     has_fault: bool,
     layout: Layout,
     cluster: Cluster,
+    /// Only in the cases with slow syncs.
+    disk: Option<Disk>,
     fleet: Arc<Fleet>,
     /// The periods whose failures are reported, with their descriptions.
     phases: Vec<(&'static str, Range<Instant>)>,
@@ -58,9 +63,12 @@ pub(super) async fn run(
     layout: Layout,
     has_fault: bool,
 ) -> anyhow::Result<Outcome> {
-    let cluster = match case {
-        Case::SlowDisk => slow_disk::start_cluster(&mut context.nodes, SYNC_DELAY).await?,
-        Case::Starved | Case::NoQuorum | Case::Writes => Cluster::start(&context.nodes).await?,
+    let (cluster, disk) = match case {
+        Case::SlowDisk | Case::Churn => {
+            let (cluster, disk) = slow_disk::start_cluster(&mut context.nodes, SYNC_DELAY).await?;
+            (cluster, Some(disk))
+        }
+        Case::Starved | Case::NoQuorum | Case::Writes => (Cluster::start(&context.nodes).await?, None),
     };
     // With a long timeout, a busy machine fails no instance.
     let timing = context.size("", "--interval 1s --timeout 10s --fall 1");
@@ -69,7 +77,7 @@ pub(super) async fn run(
     let fleet = Fleet::new(layout, cluster.members.iter().map(|member| member.grpc).collect());
     let mut clients = fleet.start().await?;
     let mut trial =
-        Trial { context, has_fault, layout, cluster, fleet, phases: Vec::new(), rows: Vec::new() };
+        Trial { context, has_fault, layout, cluster, disk, fleet, phases: Vec::new(), rows: Vec::new() };
     tokio::select! {
         outcome = Box::pin(trial.measure(case)) => outcome,
         Some(end) = clients.join_next() => match end?? {},
@@ -80,18 +88,22 @@ impl Trial<'_> {
     async fn measure(&mut self, case: Case) -> anyhow::Result<Outcome> {
         let start = Instant::now();
         match case {
-            Case::SlowDisk => self.outage().await?,
+            Case::SlowDisk => {
+                self.set_slow(true)?;
+                self.outage().await?;
+            }
             Case::Starved => self.starve().await?,
             Case::NoQuorum => self.lose_quorum().await?,
             Case::Writes => self.count_writes().await?,
+            Case::Churn => self.churn().await?,
         }
         let whole = start..Instant::now();
         let ledger = &self.fleet.ledger;
-        eventually("the last failures to reach the subscribers", async || {
-            Ok(ledger.failures(&whole).iter().all(|failure| failure.delay.is_some()))
+        eventually("the last changes to reach the subscribers", async || {
+            Ok(ledger.changes(&whole).iter().all(|change| change.delay.is_some()))
         })
         .await?;
-        self.log_failures(case, &whole)?;
+        self.log_changes(case, &whole)?;
         let mut rows = std::mem::take(&mut self.rows);
         for (name, period) in &self.phases {
             let delays = ledger.failures(period).into_iter().filter_map(|failure| failure.delay);
@@ -149,7 +161,67 @@ impl Trial<'_> {
         Ok(())
     }
 
-    async fn starve(&mut self) -> anyhow::Result<()> {
+    fn set_slow(&self, is_slow: bool) -> anyhow::Result<()> {
+        Ok(self.disk.as_ref().context("this case has no slow disk")?.set_slow(is_slow)?)
+    }
+
+    /// Starves the members and slows their syncs by turns, and reports the worst recovery from each.
+    async fn churn(&mut self) -> anyhow::Result<()> {
+        let mut starved = Vec::new();
+        let mut slowed = Vec::new();
+        for _ in 0..self.context.size(8, 1) {
+            let (_, fault) = self.limit_members().await?;
+            starved.push((fault, self.recover(390).await?));
+            self.set_slow(true)?;
+            let fault = self.observe(60).await?;
+            self.set_slow(false)?;
+            slowed.push((fault, self.recover(360).await?));
+        }
+        let ledger = &self.fleet.ledger;
+        let all = starved.first().map_or_else(Instant::now, |(fault, _)| fault.start)..Instant::now();
+        eventually("the last changes to reach the subscribers", async || {
+            Ok(ledger.changes(&all).iter().all(|change| change.delay.is_some()))
+        })
+        .await?;
+        let value = ledger.changes(&all).len() as f64;
+        self.rows.push(Row { name: "starts, failures and kills".into(), value, unit: "times" });
+        for (name, rounds) in [("starvation", starved), ("slow syncs", slowed)] {
+            let mut recovery = Duration::ZERO;
+            let mut later = Duration::ZERO;
+            for (fault, end) in rounds {
+                for change in ledger.changes(&(fault.start..end)) {
+                    let delay = change.delay.context("a change has not ended")?;
+                    if change.start < fault.end {
+                        recovery = recovery.max(change.start + delay - fault.end);
+                    } else if change.start >= fault.end + RECOVERY {
+                        later = later.max(delay);
+                    }
+                }
+            }
+            self.rows.extend(
+                [
+                    (format!("the last change during {name} arrives after its end"), recovery),
+                    (format!("longest delay from 30 s after {name}"), later),
+                ]
+                .map(|(name, time)| Row { name, value: time.as_secs_f64(), unit: "s" }),
+            );
+        }
+        Ok(())
+    }
+
+    /// Waits for `seconds` after a fault, and returns their end. The providers from before must be gone by then.
+    async fn recover(&self, seconds: u64) -> anyhow::Result<Instant> {
+        let former = self.fleet.used_addresses();
+        let end = self.observe(seconds).await?.end;
+        eventually("the providers from before the fault's end to leave", async || {
+            Ok(self.fleet.ledger.count_listed(&former) == 0)
+        })
+        .await?;
+        Ok(end)
+    }
+
+    /// Measures the cores that a member needs, and then limits each for a minute. Returns both.
+    async fn limit_members(&self) -> anyhow::Result<(f64, Range<Instant>)> {
         let [first, second, third] = &self.cluster.members[..] else { anyhow::bail!("a member is missing") };
         let processes = [&first.process, &second.process, &third.process];
         let cpu_time =
@@ -166,6 +238,11 @@ impl Trial<'_> {
             end = limits, if self.has_fault => match end?.0 {},
         };
         processes.iter().try_for_each(|process| process.signal(Signal::CONT))?;
+        Ok((need, period))
+    }
+
+    async fn starve(&mut self) -> anyhow::Result<()> {
+        let (need, period) = self.limit_members().await?;
         self.rows.push(Row { name: "CPU that a member needs".into(), value: need, unit: "cores" });
         self.phases.push(("during the 60 s", period));
         self.phase("in the next 30 s", 30).await?;
@@ -183,13 +260,18 @@ impl Trial<'_> {
         self.phase("in the next 90 s", 90).await
     }
 
-    /// Writes the start and the delay of each failure in seconds, if the run keeps logs.
-    fn log_failures(&self, case: Case, period: &Range<Instant>) -> anyhow::Result<()> {
+    /// Writes the start and the delay of each change in seconds, and its kind, if the run keeps logs.
+    fn log_changes(&self, case: Case, period: &Range<Instant>) -> anyhow::Result<()> {
         let name = format!("sick-{}{}", case.name(), if self.has_fault { "" } else { "-control" });
         let Some(mut log) = self.context.nodes.log_file(&name)? else { return Ok(()) };
-        for failure in self.fleet.ledger.failures(period) {
-            let delay = failure.delay.context("a failure has not ended")?.as_secs_f64();
-            writeln!(log, "{:.1} {delay:.1}", (failure.start - period.start).as_secs_f64())?;
+        for change in self.fleet.ledger.changes(period) {
+            let delay = change.delay.context("a change has not ended")?.as_secs_f64();
+            writeln!(
+                log,
+                "{:.1} {delay:.1} {:?}",
+                (change.start - period.start).as_secs_f64(),
+                change.event
+            )?;
         }
         Ok(())
     }
