@@ -227,7 +227,11 @@ impl PrimaryRecord {
         let only = rivals.next().filter(|(_, known)| known.is_candidate() && rivals.next().is_none())?;
         let has_other_source = |one: &ServerRecord| match one.observation.source {
             Some(_) => is_replica(one) && !self.streams_from(one, only.0),
-            None => one.has_outside_source && !one.is_writable(),
+            // Its source may be the real primary, and only down.
+            None => {
+                let had_other = one.last_upstream.as_ref().is_some_and(|last| last != only.0);
+                (one.has_outside_source || had_other) && !one.is_writable()
+            }
         };
         (!self.servers.values().any(has_other_source)).then_some(only)
     }

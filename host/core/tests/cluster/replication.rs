@@ -388,6 +388,28 @@ fn independent_servers_all_get_writers() {
 }
 
 #[test]
+fn a_stray_server_does_not_take_an_empty_record_when_the_primary_stops() {
+    for ids in ALL_IDS {
+        let mut world = World::new(0, CALM);
+        world.prepare_replication(*ids, false);
+        world.declare_single_primary(true);
+        world.set_server(A, Writable);
+        world.repoint(B, A);
+        for (port, state) in [(B, ReadOnly), (NEW, Writable), (A, Writable)] {
+            world.add_server(port, state);
+            world.wait(A_WHILE);
+        }
+        assert_now(&mut world, NOTHING, NOTHING);
+        assert_eq!(world.conflicts(), 2);
+        world.set_server(A, Stopped);
+        assert_next(&mut world, MINUTE, &[NOTHING], NOTHING);
+        world.set_server(A, Writable);
+        world.deregister_server(NEW);
+        assert_next(&mut world, A_WHILE, &[NOTHING, &[A]], NOTHING);
+    }
+}
+
+#[test]
 fn a_wrong_password_changes_no_list() {
     for_each_check(ALL_IDS, |world| {
         [A, B, C].into_iter().for_each(|port| world.set_server(port, Locked));
