@@ -56,6 +56,13 @@ fn import_replaces_a_valid_content_by_a_broken_one_only_with_force() {
 
     config_ok(&node, &[&import[..], &["--force"]].concat());
     assert_eq!([content("a.yml").trim(), content("b.yml").trim()], ["a: 2", "b: ["]);
+
+    // Only the stored type tells the format of this name.
+    let typed = b"metadata:\n- {dataId: c, group: G, type: yaml}\n";
+    config_ok(&node, &["import", &write_archive(&node, &[("G/c", b"c: 1"), (".metadata.yml", typed)])]);
+    let path = write_archive(&node, &[("G/c", b"c: [")]);
+    assert_fails(&node, &["import", &path, "--policy", "overwrite"], "pass --force");
+    assert_fails(&node, &["check", "--all", "--group", "g"], "there is no configuration to check");
 }
 
 #[test]

@@ -40,6 +40,9 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
                 .collect()
         }
     };
+    if names.is_empty() {
+        return Err(Failure::failed("there is no configuration to check; correct --namespace or --group"));
+    }
     let checked = match (file, &names[..]) {
         (Some(file), [name]) => vec![check_file(scope, name, file).await?],
         _ => check_stored(scope, &names).await?,

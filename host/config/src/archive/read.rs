@@ -131,8 +131,8 @@ pub(super) fn item(
     // Unlisted entries are not imported (E013).
     let mut metadata =
         metadata.ok_or_else(|| format!("{METADATA} does not list it: add it there, or remove {METADATA}"))?;
-    // A missing type is inferred from the name (E012, E015).
-    metadata.kind = metadata.kind.or_else(|| ConfigType::from_extension(data_id)).or(Some(ConfigType::Text));
+    // A missing type is inferred from the name (E012, E015). Otherwise a stored configuration keeps its type.
+    metadata.kind = metadata.kind.or_else(|| ConfigType::from_extension(data_id));
     // Exports round-trip byte for byte. In other archives an editor added the byte order mark, which clients
     // misread in these two types.
     if !is_export

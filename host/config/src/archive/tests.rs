@@ -70,7 +70,7 @@ fn e002_e003_legacy_metadata_sets_applications() {
     let found = read(archive).unwrap();
     let apps: Vec<_> = found.items.iter().map(|item| item.metadata.app.as_deref()).collect();
     assert_eq!(apps, [Some("shop"), None]);
-    assert_eq!(found.items[1].metadata.kind, Some(ConfigType::Text));
+    assert_eq!(found.items[1].metadata.kind, None);
     for broken in ["G.a.app", "G.a.app=b=c"] {
         let result = read(pack(&[("G/a", "x"), (".meta.yml", broken)]));
         assert!(matches!(result, Err(ArchiveError::Metadata(".meta.yml", _))), "{result:?}");
