@@ -330,6 +330,17 @@ fn files_are_checked_against_the_schemas_beside_them_also_with_a_read_only_key()
     checkout.write("SCHEMAS/a.yaml.json", schema(500));
     apply(&admin, &["--propose", "all"], 1, "at most 256 edits and 2 MiB");
     assert!(apply(&admin, &[], 0, "3 changes made").contains("in several parts"));
+
+    // Too large for one check, whose parts must all see the new schema.
+    checkout.write("G/a.yaml", "pool: 400");
+    for name in ["H/a", "H/b", "H/c"] {
+        checkout.write(name, "x".repeat(3 << 20));
+    }
+    checkout.write("SCHEMAS/a.yaml.json", schema(300));
+    apply(&admin, &[], 1, "pool: must be at most 300");
+    checkout.write("G/a.yaml", "pool: 600");
+    checkout.write("SCHEMAS/a.yaml.json", schema(600));
+    apply(&admin, &[], 0, "5 changes made");
 }
 
 #[test]

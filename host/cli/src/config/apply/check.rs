@@ -7,7 +7,7 @@ use crate::config::write::formal;
 use crate::{Failure, Progress, eprint_line, output, warn};
 use muster_api::codes::CHANGE_TOO_LARGE;
 use muster_api::configs::{
-    ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases, SkipReason,
+    ChangeRequest, ChangeReview, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases, SkipReason,
 };
 use muster_config::archive::DirectoryContents;
 use muster_config::http::MAX_CHECKED_EDITS;
@@ -18,42 +18,71 @@ use std::collections::BTreeSet;
 const MAX_CHECKED_BYTES: usize = 8 << 20;
 
 /// Returns the request for `changes`.
-pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> ChangeRequest {
+pub(super) fn request<'a>(
+    arguments: &ConfigApplyArgs,
+    changes: impl IntoIterator<Item = &'a Change>,
+) -> ChangeRequest {
     ChangeRequest {
         namespace_id: Some(arguments.scope.namespace.clone()),
-        edits: changes.iter().map(Change::edit).collect(),
+        edits: changes.into_iter().map(Change::edit).collect(),
         comment: arguments.propose.clone().or(arguments.comment.terms().comment),
         propose: arguments.propose.is_some(),
         ..ChangeRequest::default()
     }
 }
 
-/// Prints the node's findings, and fails if it would refuse a change.
-/// Returns whether it takes them all at once.
+/// Has the node review `changes`, in as many parts as they need. Each part also carries the `rules`.
+async fn review(
+    arguments: &ConfigApplyArgs,
+    rules: &[Change],
+    changes: &[Change],
+) -> Result<Vec<ChangeReview>, Failure> {
+    let progress = Progress::counting("Checking", "changes", Some(changes.len()));
+    let max_edits = MAX_CHECKED_EDITS.saturating_sub(rules.len());
+    let max_bytes = MAX_CHECKED_BYTES.saturating_sub(rules.iter().map(Change::bytes).sum());
+    let mut reviews = Vec::new();
+    let mut rest = changes;
+    while !rest.is_empty() {
+        let (part, after) = rest.split_at(fitting(rest, max_edits, max_bytes));
+        rest = after;
+        let check = CheckChange(request(arguments, part.iter().chain(rules)));
+        let mut review = arguments.scope.server.send(&check, |request| request.read_only()).await?.data;
+        review.edits.truncate(part.len());
+        reviews.push(review);
+        progress.advance(part.len());
+    }
+    Ok(reviews)
+}
+
+/// Prints the node's findings, and fails if it would refuse a change. Returns whether it takes them all at
+/// once. Sorts the changes of rules first, because each content must meet the rules that it was checked against.
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
     let total = changes.len();
-    let progress = Progress::counting("Checking", "changes", Some(total));
-    let mut rest = changes;
+    let mut reviews = review(arguments, &[], changes).await?;
+    for (change, edit) in changes.iter_mut().zip(reviews.iter().flat_map(|review| &review.edits)) {
+        change.has_rules = edit.has_rules;
+    }
+    if reviews.len() > 1 && changes.iter().any(|change| change.has_rules) {
+        changes.sort_by_key(|change| !change.has_rules);
+        let (rules, contents) = changes.split_at(changes.partition_point(|change| change.has_rules));
+        if fitting(rules, MAX_CHECKED_EDITS / 2, MAX_CHECKED_BYTES / 2) < rules.len() {
+            return Err(Failure::failed("too many schemas change at once; apply them in several steps"));
+        }
+        reviews = review(arguments, &[], rules).await?;
+        reviews.extend(review(arguments, rules, contents).await?);
+    }
     let mut refused = 0;
-    let mut is_atomic = true;
+    let mut is_atomic = reviews.len() <= 1;
     let mut may_write = true;
     let mut without_rules = 0;
-    while !rest.is_empty() {
-        let count = fitting(rest, MAX_CHECKED_EDITS, MAX_CHECKED_BYTES);
-        let (part, after) = std::mem::take(&mut rest).split_at_mut(count);
-        rest = after;
-        let check = CheckChange(request(arguments, part));
-        let review = arguments.scope.server.send(&check, |request| request.read_only()).await?.data;
-        progress.advance(count);
-        let is_too_large =
-            review.refusal.as_ref().is_some_and(|why| why.code == Some(CHANGE_TOO_LARGE.number));
-        is_atomic &= count == total && !is_too_large;
-        for (change, mut edit) in part.iter_mut().zip(review.edits) {
+    let mut unreported = changes.iter();
+    for review in reviews {
+        is_atomic &= review.refusal.as_ref().is_none_or(|why| why.code != Some(CHANGE_TOO_LARGE.number));
+        for (mut edit, change) in review.edits.into_iter().zip(&mut unreported) {
             // Most files have no schema, and a warning for each would hide the real findings.
             let skipped = edit.skipped.extract_if(.., |validator| validator.reason == SkipReason::NoRules);
             without_rules += usize::from(skipped.count() > 0);
             refused += usize::from(report(arguments, change, &edit));
-            change.has_rules = edit.has_rules;
             may_write = may_write && edit.may_write;
         }
         if let Some(why) = review.refusal.filter(|_| arguments.propose.is_some() && refused == 0 && may_write)
@@ -61,6 +90,7 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
             return Err(Failure::failed(why.message));
         }
     }
+    changes.sort_by_key(|change| !change.has_rules);
     if without_rules > 0 {
         let files = output::count(without_rules, "changed file");
         eprint_line(&format!(

@@ -107,8 +107,6 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
         print_finding(name, false, format!("a waiting proposal {effect}: {advice}"));
     }
     let is_atomic = check::check(arguments, &mut changes).await?;
-    // If they are made in parts, each must meet the rules that it was checked against.
-    changes.sort_by_key(|change| !change.has_rules);
     Ok(CheckedPlan { changes, is_atomic, waiting })
 }
 
