@@ -433,9 +433,9 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary, allow_connection
     };
     let conflicts = (summary.conflicts > 0)
         .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
-    let mut differences = migration.findings.iter().flat_map(|findings| &findings.differences);
-    let unseen = differences.find(|item| hides_clients(item)).map(|item| escape::line(item).to_string());
-    [link, unseen, seeds, connections, conflicts].into_iter().flatten().collect()
+    let differences = migration.findings.iter().flat_map(|findings| &findings.differences);
+    let unseen = differences.filter(|item| hides_clients(item)).map(|item| escape::line(item).to_string());
+    link.into_iter().chain(unseen).chain(seeds).chain(connections).chain(conflicts).collect()
 }
 
 /// Makes Muster writable, and returns the state after a round of the link that began since.

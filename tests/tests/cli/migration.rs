@@ -432,6 +432,17 @@ fn wait_for_roles(node: &Node, text: &str, is_listed: bool) {
 }
 
 #[test]
+fn an_import_makes_nobody_an_approver() {
+    let nacos = mock(0);
+    let rule = "[[config.approval]]\nnamespace = 'prod'\napprovers = 'owners'\n";
+    let node = Node::with(muster_tests::Config::new().append(rule));
+    serve_accounts(&nacos, &[("dev1", "developers"), ("dev2", "owners")], &[("developers", "prod")]);
+    let plan = import_json(&node, 1, &format!("{} --apply", mock_source(&node, &nacos)));
+    assert_eq!([count(&plan, "role", "conflicting"), count(&plan, "role", "new")], [1, 1], "{plan}");
+    assert!(plan["conflicts"].to_string().contains("an approval rule names it"), "{plan}");
+}
+
+#[test]
 fn a_role_with_the_name_of_one_of_musters_is_merged_only_on_request() {
     let (nacos, node) = (mock(0), Node::start());
     role(&node, "assign developers oidc-group:staff");

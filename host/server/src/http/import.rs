@@ -4,7 +4,7 @@ use muster_access::AccessControl;
 use muster_api::import::{BatchResults, ClusterIdentity, GetClusterId, ImportBatch, MAX_PLANNED_SCOPES};
 use muster_api::import_items::{AccessItem, ConfigItem};
 use muster_config::{ConfigService, PublishError};
-use muster_core::import::ImportResult;
+use muster_core::import::{ImportResult, ImportStatus};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
@@ -59,7 +59,15 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
         write_configs(call.app, configs, &mut results, overwrite).await?;
     }
     for item in &access {
-        results.push(call.app.access.import(item, dry_run, overwrite).await?);
+        let mut result = call.app.access.import(item, dry_run, overwrite).await?;
+        // The source's holders of such a role would become approvers here.
+        if let AccessItem::CompareRole(role, ..) = item
+            && result.status == ImportStatus::New
+            && call.app.configs.rules().approval.0.iter().any(|rule| rule.approvers == *role)
+        {
+            result = ImportStatus::Conflicting.into();
+        }
+        results.push(result);
     }
     let written = results.iter().filter(|result| !dry_run && result.status.is_written(overwrite)).count();
     if written > 0 {
