@@ -16,8 +16,8 @@ use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
 use muster_core::events::{
-    Event, EventKind, FallbackTracker, HealthHistory, HealthState, Reason, ServiceTracker, ServiceUpdate,
-    SharedOutages, Subject,
+    Event, EventKind, FallbackTracker, HealthHistory, HealthState, InstanceOutage, Reason, ServiceTracker,
+    ServiceUpdate, SharedOutages, Subject,
 };
 use muster_core::{Instance, Millis, ServiceKey};
 use muster_rollout::RolloutHandle;
@@ -32,7 +32,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// Time after which a member that has started takes its saved outages, although no other has responded.
 const PEER_WAIT: Millis = Millis::from_secs(5);
 
-type PendingOutages = BoxFuture<'static, Vec<SharedOutages>>;
+type PendingOutages = BoxFuture<'static, (Vec<SharedOutages>, Vec<InstanceOutage>)>;
 
 /// The state that events are derived from.
 pub struct Sources {
@@ -48,7 +48,7 @@ pub struct Sources {
     pub status: Arc<NodeStatus>,
     /// Waits until this node has applied all committed writes. Returns whether a quorum has confirmed that.
     pub read_barrier: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
-    /// Requests the outages of the other members, until one of them responds.
+    /// Requests the outages and losses of the other members, until one of them responds.
     pub peer_outages: Box<dyn Fn() -> PendingOutages + Send + Sync>,
     /// Returns those of some services that have subscribers at any member.
     pub subscribed: Box<dyn Fn(Vec<ServiceKey>) -> BoxFuture<'static, Vec<ServiceKey>> + Send + Sync>,
@@ -212,7 +212,9 @@ impl Observer {
         // An adopted outage ends at once if its service seems to work, so the instances must be up to date.
         self.observe_services(|_| true).await;
         let date = self.date();
-        let adopted = self.events.history_mut().adopt_outages(date, response.unwrap_or_default());
+        let (outages, losses) = response.unwrap_or_default();
+        self.events.history_mut().adopt_losses(losses);
+        let adopted = self.events.history_mut().adopt_outages(date, outages);
         self.review(adopted).await;
     }
 

@@ -157,6 +157,17 @@ fn team_sees_its_incident_and_blind_check_on_every_member_and_after_restarts() {
     cluster.revive(2);
     assert!(overview(cluster.node(2), &token, &incident)["incidents"][0]["since"].as_u64() < before);
 
+    // A rolling restart keeps the lost instance.
+    let lost = json!({"/incidentCount": 1, "/incidents/0/lost": 1});
+    for index in 0..2 {
+        cluster.kill(index);
+        cluster.revive(index);
+        wait_all_up(&cluster);
+        wait_for_leader(&cluster, 3);
+        overview(cluster.node(index), &token, &json!({"/incidents/0/atLeast": false}));
+    }
+    cluster.all().for_each(|node| drop(overview(node, &token, &lost)));
+
     // Now only the health log knows of the failure.
     (0..3).for_each(|index| cluster.kill(index));
     cluster.revive_all();

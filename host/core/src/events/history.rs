@@ -248,6 +248,19 @@ impl HealthHistory {
         adopted
     }
 
+    /// Takes the losses that other members recorded before this one started. Otherwise a rolling restart would
+    /// erase them. Those of an instance that this member has seen are left out.
+    pub fn adopt_losses(&mut self, mut losses: Vec<InstanceOutage>) {
+        losses.sort_by_key(|loss| loss.since);
+        for loss in losses {
+            let InstanceAddress { ip, port, cluster } = &loss.address;
+            let key = self.hasher.hash_one((&loss.service, (ip.as_str(), *port, cluster.as_str())));
+            if !self.instances.all.contains_key(&key) && !self.losses.contains(key) {
+                self.losses.insert(loss.since, self.service_key(&loss.service), key, loss);
+            }
+        }
+    }
+
     /// Follows the row of a namespace. The services of a deleted one are not down, also while they stop.
     pub fn follow_namespace(&mut self, now: Millis, namespace: &str, exists: bool) {
         if exists {

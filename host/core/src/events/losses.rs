@@ -67,6 +67,10 @@ impl Losses {
         self.all.values().map(|loss| &loss.outage)
     }
 
+    pub(super) fn contains(&self, instance: u64) -> bool {
+        self.sequences.contains_key(&instance)
+    }
+
     pub(super) const fn is_complete(&self) -> bool {
         self.overflowed_at.is_none()
     }

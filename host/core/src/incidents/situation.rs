@@ -71,6 +71,13 @@ pub struct Recollection {
 #[derive(Debug, Default)]
 pub struct LoggedFailures(HashMap<Box<str>, Option<(Millis, Reason)>>);
 
+impl Recollection {
+    /// Returns its lost instances.
+    pub fn into_losses(self) -> impl Iterator<Item = InstanceOutage> {
+        self.outages.into_iter().filter(|outage| outage.is_lost)
+    }
+}
+
 impl LoggedFailures {
     /// Adds an entry that is older than all earlier ones.
     pub fn add_older(&mut self, entry: &AuditEntry) {

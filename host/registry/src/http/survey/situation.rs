@@ -10,7 +10,7 @@ use muster_api::views::ServiceSummary;
 use muster_base::clock::Clock;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
 use muster_core::audit::AuditLogKind;
-use muster_core::events::{HealthHistory, SharedOutages};
+use muster_core::events::{HealthHistory, InstanceOutage, SharedOutages};
 use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Millis, ServiceKey};
@@ -232,16 +232,25 @@ async fn gather(app: &NamingApi) -> Result<impl FnOnce() -> Survey + Send + use<
     })
 }
 
-/// Returns the outages of the other members, once one that is current has responded.
-pub async fn peer_outages(app: Arc<NamingApi>) -> Vec<SharedOutages> {
-    let request = SituationRequest { before: Millis(0), affected: Vec::new(), service_outages: true };
+/// Returns the outages of the other members, and the losses that precede this member's history, once one that
+/// is current has responded.
+pub async fn peer_outages(app: Arc<NamingApi>) -> (Vec<SharedOutages>, Vec<InstanceOutage>) {
+    let recorded_since = app.situation.history.read().recorded_since();
+    let before = recorded_since.unwrap_or_else(|| app.clock.date()) + CATCH_UP_TIME;
+    let request = SituationRequest { before, affected: Vec::new(), service_outages: true };
     loop {
         let responses = app.peers.request_all::<(Recollection, IgnoredAny)>(SITUATION, &request).await;
         let is_alone = responses.value.is_empty() && responses.missing.is_empty();
-        let service_outages: Vec<_> =
-            responses.value.into_iter().filter_map(|response| response.value.0.service_outages).collect();
+        let mut service_outages = Vec::new();
+        let mut losses = Vec::new();
+        for (mut recollection, _) in responses.value.into_iter().map(|response| response.value) {
+            if let Some(shared) = recollection.service_outages.take() {
+                service_outages.push(shared);
+                losses.extend(recollection.into_losses());
+            }
+        }
         if is_alone || !service_outages.is_empty() {
-            return service_outages;
+            return (service_outages, losses);
         }
         tokio::time::sleep(OUTAGE_RETRY_DELAY).await;
     }
