@@ -270,6 +270,7 @@ impl VersionReporter {
         let (reached, goal) = awaited.and_then(|awaited| Some((awaited.reached?, awaited.goal))).unzip();
         let fraction = |permille: u16| f64::from(permille) / 1000.0;
         let differences = candidate.differences.iter().cloned().map(Box::new);
+        let awaits_targets = stage == RolloutStage::Paused && candidate.rollout.awaits_targets(now, &stats);
         api::Rollout {
             stage: stage.as_str().into(),
             since: self.clock.date_of(candidate.rollout.entered_at()).0,
@@ -292,6 +293,7 @@ impl VersionReporter {
             tests: Some(api::RolloutTests { cases: stats.test_cases, differences: stats.test_differences }),
             differences: differences.map(api::RolloutDifference::Known).collect(),
             accepted: candidate.decisions.accepts_differences(),
+            uncompared: if awaits_targets { stats.awaited_targets } else { 0 },
             answers: stats.responses,
             agreed: stats.agreed,
             disagreed: stats.disagreed,

@@ -43,6 +43,9 @@ types! {
         pub differences: Vec<RolloutDifference>,
         #[serde(default)]
         pub accepted: bool,
+        /// In a pause, the number of targets on which this member has yet to compare the versions.
+        #[serde(default)]
+        pub uncompared: u64,
         pub answers: u64,
         pub agreed: u64,
         pub disagreed: u64,

@@ -240,6 +240,14 @@ impl From<&SettingSpec> for PluginSetting {
     }
 }
 
+impl MemberPlugins {
+    /// Returns the number of targets on which the member may still find differences of a paused candidate.
+    pub fn uncompared(&self) -> u64 {
+        let rollouts = self.plugins.iter().flatten().filter_map(|plugin| plugin.rollout.as_ref());
+        rollouts.filter(|rollout| !rollout.accepted).map(|rollout| rollout.uncompared).sum()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

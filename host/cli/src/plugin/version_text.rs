@@ -70,6 +70,9 @@ pub(super) fn decision_lines(plugin: &PluginVersions, rollout: &Rollout, argumen
     if rollout.differences.len() >= MAX_DIFFERENCES {
         lines.push(format!("  Only the first {MAX_DIFFERENCES} differences are listed."));
     }
+    if rollout.uncompared > 0 {
+        lines.push(format!("  More may follow; targets that are not compared yet: {}.", rollout.uncompared));
+    }
     lines.push(format!("If that is intended:  muster plugin accept {arguments}"));
     lines.push(format!("Otherwise:            muster plugin rollback {arguments}"));
     lines

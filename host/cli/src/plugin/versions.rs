@@ -278,6 +278,7 @@ async fn wait_for_rollout(
                 }
             }
             Some(State::Failed | State::Withdrawn) => return Ok(exit::FAILED),
+            Some(State::Paused) if awaits_comparisons(server, name, kind).await? => {}
             Some(State::Paused) if paused_polls == POLLS_AFTER_PAUSE => {
                 let kind = if plugins.len() > 1 { format!(" --kind {kind}") } else { String::new() };
                 let arguments = format!("{name}{kind} --server {}", server.url);
@@ -297,6 +298,11 @@ async fn wait_for_rollout(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns whether a member may still find differences of a paused candidate.
+async fn awaits_comparisons(server: &NodeClient, name: &str, kind: &str) -> Result<bool, Failure> {
+    Ok(read_members(server, name, Some(kind)).await?.iter().any(|member| member.uncompared() > 0))
 }
 
 /// Returns the plugins of all kinds with this name.

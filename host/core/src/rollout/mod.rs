@@ -249,12 +249,12 @@ impl Rollout {
         if is_waived { Millis(0) } else { self.limits.requirements(self.stage).1 }
     }
 
-    /// Returns whether shadow waits for the first comparison on some targets.
+    /// Returns whether shadow or a pause waits for the first comparison on some targets.
     /// It gives up when none has come for too long, because they may have left.
     pub fn awaits_targets(&self, now: Millis, stats: &RolloutStats) -> bool {
         let cycle = stats.probe_cycle.unwrap_or_default();
         let patience = (cycle + cycle).min(MAX_PROBE_CYCLE).max(self.limits.stall_timeout);
-        self.stage == RolloutStage::Shadow
+        matches!(self.stage, RolloutStage::Shadow | RolloutStage::Paused)
             && stats.awaited_targets > 0
             && now.since(self.last_coverage.0) < patience
     }

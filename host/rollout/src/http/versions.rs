@@ -205,10 +205,26 @@ async fn submit(
         if digest.is_none() {
             ensure_no_skipped_successor(call, &plugin.name, &request).await?;
         }
+        if matches!(request, RolloutRequest::Accept(_)) {
+            ensure_compared(call, &plugin.name).await?;
+        }
     }
     let identity = plugin_id(&plugin, &call.app.plugin_status.versions(Some(&plugin.name)))?;
     execute(call.app, identity, request).await?;
     Ok("ok".into())
+}
+
+/// Fails while a paused candidate has targets to compare, because accepting covers their differences too.
+async fn ensure_compared(call: &HttpCall<'_, PluginApi>, name: &str) -> Result<(), ApiError> {
+    let local = call.app.plugin_status.versions(Some(name));
+    let members = cluster_versions(call, Some(name.to_owned()), local).await;
+    match members.iter().map(MemberPlugins::uncompared).sum::<u64>() {
+        0 => Ok(()),
+        count => Err(ApiError::illegal(format!(
+            "more differences may follow, because the versions are not compared on all targets yet ({count} \
+             left). Read `muster plugin status {name}` after a check interval, and accept then"
+        ))),
+    }
 }
 
 /// Fails if a member has skipped a new file of a plugin. The operator is likely to take it for the candidate.
