@@ -169,6 +169,24 @@ fn binding_again_keeps_the_threshold_and_names_the_options_that_it_drops() {
 }
 
 #[test]
+fn a_check_that_only_a_minority_passes_must_be_forced() {
+    let node = Node::with(quick());
+    let [new, old, older] = [200, 404, 404].map(|status| provider(&node, "DEFAULT", status));
+    let files = [
+        "[[service]]\nname = 'web'\nephemeral = true\n[[service.check]]\ntype = 'HTTP'\n",
+        "[[binding]]\ntype = 'HTTP'\n",
+    ];
+    for file in files {
+        write(&node, file);
+        prints(&node, 1, "apply services.toml", "fails 2 healthy instances, and would give their calls to 1");
+    }
+    prints(&node, 1, "service check web HTTP", "Nothing was saved; correct the check, or pass --force");
+    assert_eq!(listed(&node), as_healthy(&[&new, &old, &older]));
+    exits(&node, 0, "service check web HTTP --force");
+    wait_for_list(&node, &[&new]);
+}
+
+#[test]
 fn zone_spills_over_although_its_failing_instances_are_omitted() {
     let node = Node::with(quick());
     let bind_filter = |settings: &str| {

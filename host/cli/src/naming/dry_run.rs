@@ -65,13 +65,27 @@ pub(super) fn warn_of_copies(subject: &str, copied: usize) {
     }
 }
 
-/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass.
-/// Returns whether they do. Fails if the check's account is too weak for it.
+/// Refuses a check that would give the calls of most instances to the few that pass it. If none passes, all
+/// keep their calls.
+pub(super) fn refuse_majority(subject: &str, failing: usize, passing: usize) -> Result<(), Failure> {
+    if passing == 0 || failing <= passing {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "{subject} fails {}, and would give their calls to {passing}. Nothing was saved; correct the check, or \
+         pass --force",
+        count(failing, "healthy instance")
+    )))
+}
+
+/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass. Returns
+/// whether they do. Fails if the check's account is too weak for it, and unless it `is_forced`, if most fail.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
     state: &ServiceContents,
     (cluster, check): (&str, &ClusterSettings),
     time_limit: Duration,
+    is_forced: bool,
 ) -> Result<bool, Failure> {
     if check.checker.is_none() {
         return Ok(true);
@@ -106,6 +120,11 @@ pub(super) async fn passes_or_warn(
     }
     if not_probed > 0 {
         warn(format!("{subject} could not be tried on {} in time", count(not_probed, "healthy instance")));
+    }
+    if !is_forced {
+        // A check for writers is meant to fail all replicas.
+        let failing = failed.iter().filter(|(_, result)| !result.facts.contains_key("role")).count();
+        refuse_majority(&subject, failing, results.len() - failed.len() - inconclusive.len())?;
     }
     Ok(failed.len() + inconclusive.len() + not_probed == 0)
 }

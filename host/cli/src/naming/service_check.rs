@@ -70,6 +70,9 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     hide_failing: Option<bool>,
+    /// Save the check even if it fails most healthy instances
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     preview: DryRunArgs,
     #[command(flatten)]
@@ -204,8 +207,9 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
             return Ok(());
         }
         validated.warnings.into_iter().for_each(warn);
+        let limit = dry_run::BRIEF_COMPARISON;
         all_pass =
-            dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await?;
+            dry_run::passes_or_warn(&client, &state, (cluster, &check), limit, arguments.force).await?;
         Request::replace_check(cluster, &check)
     };
     client.send(&request).await?;

@@ -2,6 +2,7 @@
 
 use super::plan::Action;
 use crate::naming::comparison::{changes, warn_of_gaps};
+use crate::naming::dry_run::refuse_majority;
 use crate::naming::replaced_binding::inherit_options;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
@@ -55,19 +56,21 @@ impl BindingChange {
 
     /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass.
     /// Returns whether they do. It skips those for which another `planned` check takes precedence.
+    /// Unless it `is_forced`, fails if most instances of a service do.
     pub(super) async fn passes_or_warn(
         &self,
         server: &NodeClient,
         planned: &PlannedChecks,
         time_limit: Duration,
-    ) -> bool {
+        is_forced: bool,
+    ) -> Result<bool, Failure> {
         let scope = &self.request.scope;
         let request = comparison_of(&self.request, planned.clone(), time_limit);
         let comparison = match compare(server, &request).await {
             Ok(comparison) => comparison,
             Err(reason) => {
                 warn(format!("binding {scope} could not be tried: {reason}"));
-                return false;
+                return Ok(false);
             }
         };
         let lacks_verdicts = warn_of_gaps(server, &request, &comparison).await;
@@ -80,7 +83,11 @@ impl BindingChange {
         if let omitted @ 1.. = changed.count() {
             warn(format!("binding {scope}: further services that would change: {omitted}"));
         }
-        !lacks_verdicts && objection.is_none()
+        for service in comparison.services.iter().filter(|_| !is_forced) {
+            let subject = format!("in service {}, binding {scope}", service.service_name);
+            refuse_majority(&subject, service.failing, service.passing)?;
+        }
+        Ok(!lacks_verdicts && objection.is_none())
     }
 
     fn details(&self) -> Vec<String> {

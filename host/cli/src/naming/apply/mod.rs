@@ -45,6 +45,9 @@ pub(crate) struct ApplyArgs {
     /// Remove the persistent instances, checks and metadata of the declared services that the file omits
     #[arg(long)]
     prune: bool,
+    /// Save the checks even if one fails most healthy instances of a service
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     server: NodeClient,
     #[command(flatten)]
@@ -141,9 +144,10 @@ async fn try_checks(
         false => BRIEF_COMPARISON.saturating_sub(Duration::from_millis(clock.now().since(start).0)),
     };
     let mut all_pass = true;
+    let is_forced = arguments.force || arguments.dry_run;
     let planned = planned_checks(plans, bindings);
     for binding in bindings {
-        all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit()).await;
+        all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit(), is_forced).await?;
     }
     let _progress = Progress::start("Trying the checks");
     for ServicePlan { client, current, changes, .. } in plans {
@@ -155,7 +159,8 @@ async fn try_checks(
                 Request::ReplaceCheck { cluster, check } => {
                     warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
                     all_pass &=
-                        dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await?;
+                        dry_run::passes_or_warn(client, state, (cluster, check), time_limit(), is_forced)
+                            .await?;
                 }
                 Request::RemoveCheck { cluster } => {
                     warn_of_lost_roles(client, state, cluster, None);
