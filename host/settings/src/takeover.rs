@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 /// The keys that every new member gets a value of its own for.
-const OWN_KEYS: [&str; 5] = ["node.data-dir", "node.address", "http.bind", "cluster.secret", "lookup.type"];
+const OWN_KEYS: [&str; 4] = ["node.data-dir", "node.address", "cluster.secret", "lookup.type"];
 
 /// `[access]` and `[config.encryption]` of a settings file, with the secrets and files that they refer to.
 ///
@@ -123,8 +123,10 @@ fn omitted_keys(rest: &Table, settings: &Settings) -> Vec<String> {
         _ => vec![format!("[[{section}]]")],
     });
     let cluster_secret = settings.cluster.secret.as_ref().and_then(|secret| parse_reference(secret.reveal()));
+    let bind = settings.http.bind.ip();
     let is_replaced = |key: &String| {
         OWN_KEYS.contains(&key.as_str())
+            || (key == "http.bind" && (bind.is_loopback() || bind.is_unspecified()))
             || cluster_secret.is_some_and(|name| key.strip_prefix("secrets.") == Some(name))
             || (key == "plugins.directory" && settings.plugins.directory == Some("plugins".into()))
     };
