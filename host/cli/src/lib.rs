@@ -245,7 +245,7 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Restore a backup into the data directory of a new node or cluster
     ///
-    /// Reads the output of `muster backup` or `muster raft export`. The directory must be empty or missing.
+    /// Reads the output of `muster backup` or `muster raft export`. The directory must have no other data.
     /// The restored node is the only member of a new Raft group, independent of the old cluster; both may run
     /// at the same time. Start it, then start the other members with empty data directories: they replicate
     /// all data from it.
