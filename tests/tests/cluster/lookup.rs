@@ -2,12 +2,16 @@
 
 use muster_tests::cli::muster_at;
 use muster_tests::node::{START_DEADLINE, command};
-use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, listed_members, member_states};
+use muster_tests::observe::{
+    ELECTION_TIMEOUT, SHORT_TIMEOUT, listed_members, member_states, wait_for_leader,
+};
 use muster_tests::ports::free_port;
 use muster_tests::process::Process;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Reply, Request, Stopwatch, assert_not_before, eventually, name, never};
+use muster_tests::{
+    Cluster, Config, Node, Reply, Request, Stopwatch, assert_not_before, eventually, name, never,
+};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -203,6 +207,31 @@ fn restart_uses_the_cached_list_if_the_source_is_down() {
     server.set_status(200);
     wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 0.0);
+}
+
+#[test]
+fn members_start_while_their_lookup_and_their_hook_are_in_quarantine() {
+    let hook = format!("[[hook]]\nplugin = 'webhook'\nsettings.url = 'http://{}/'\n", unused_address());
+    let mut cluster = Cluster::start_with(3, |config| config.append(&hook));
+    wait_for_leader(&cluster, 3);
+    for plugin in ["file", "webhook"] {
+        let (code, output) = muster_at(cluster.node(0), &["plugin", "quarantine", plugin]);
+        assert_eq!(code, Some(0), "{output}");
+    }
+    for node in cluster.all() {
+        eventually(SHORT_TIMEOUT, || {
+            let status = node.get("/nacos/v3/admin/muster/status").data();
+            ensure(status["quarantinedPlugins"].as_array().is_some_and(|all| all.len() == 2), || {
+                status.to_string()
+            })
+        });
+    }
+    (0..3).for_each(|index| cluster.stop(index));
+    cluster.revive_all();
+    wait_for_leader(&cluster, 3);
+    assert!(cluster.all().any(|node| node.log().contains("only against the plugin's schema")));
+    let (code, output) = muster_at(cluster.node(0), &["plugin", "quarantine", "file", "--release"]);
+    assert_eq!(code, Some(0), "{output}");
 }
 
 /// Source: Nacos `nacos.core.address-server.retry` (5).

@@ -6,7 +6,7 @@ use muster_core::config::{ConfigKey, ValidatorBinding, ValidatorFinding, Validat
 use muster_core::plugin::PluginKind::ConfigValidator;
 use muster_rollout::{ActiveTrials, RolloutConfigs};
 use muster_settings::CurrentSettings;
-use muster_wasm::{PluginError, PluginHost, PluginVersion};
+use muster_wasm::{PluginHost, PluginVersion};
 use std::sync::Arc;
 
 /// A `[[validator]]` whose plugin does not accept it.
@@ -33,7 +33,6 @@ pub async fn prepare_validators(
             continue;
         };
         let reason = match version.validate(settings).await {
-            Err(PluginError::Disabled { .. }) => continue,
             Ok(problems) if problems.is_empty() => continue,
             Ok(problems) => problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
             Err(error) => error.to_string(),

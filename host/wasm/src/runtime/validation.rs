@@ -25,14 +25,21 @@ pub struct SettingsReport {
     pub warnings: Vec<String>,
 }
 
-/// Validates settings that have no author to tell, and logs the warnings.
+/// Validates settings that have no author to tell, and logs the warnings. A plugin in quarantine is not called,
+/// so that it prevents neither a start nor a reload; only its schema applies.
 pub(crate) async fn validate(
     host: &HostInner,
     plugin: Arc<LoadedPlugin>,
     settings: &Settings,
 ) -> Result<Vec<SettingError>, PluginError> {
     let name = Arc::clone(&plugin.name);
-    let report = validate_change(host, plugin, settings, SettingsChange::default()).await?;
+    let report = match validate_change(host, plugin, settings, SettingsChange::default()).await {
+        Err(error @ (PluginError::Disabled { .. } | PluginError::Quarantined { .. })) => {
+            tracing::warn!(%error, "validated settings only against the plugin's schema");
+            return Ok(Vec::new());
+        }
+        report => report?,
+    };
     for message in report.warnings {
         tracing::warn!(plugin = &*name, message, "plugin log");
     }
