@@ -159,12 +159,15 @@ async fn dispatch(
     }
     rate_limit::acquire(&route.limiters, || connection.remote.ip())?;
     let principal = authorize(authenticator, route.requirement, connection, request).await;
-    if principal.as_ref().is_err_and(|denied| denied.is_about_token()) {
-        connection.session.record_refused_token(server.clock.now());
-    }
     // Users and keys are durable data: until they are loaded, an unknown caller may be valid.
-    let principal =
-        principal.map_err(|denied| not_loaded(server, connection).unwrap_or_else(|| denied.into()))?;
+    let principal = principal.map_err(|denied| {
+        not_loaded(server, connection).unwrap_or_else(|| {
+            if denied.is_about_token() {
+                connection.session.record_refused_token(server.clock.now());
+            }
+            denied.into()
+        })
+    })?;
     connection.session.log_in(&principal);
     route.run(connection, request, principal).await
 }

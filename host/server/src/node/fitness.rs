@@ -89,6 +89,7 @@ impl FitnessMonitor {
             heard_fit_peer: peers.is_fit,
             served_by_peer: peers.served,
             lacks_key,
+            is_clustered: self.links.is_some(),
             members: self.roster.len(),
             rejected_by: self.links.as_ref().map(|links| links.rejections(is_sole_voter)).unwrap_or_default(),
         };

@@ -187,6 +187,8 @@ pub struct Observation {
     pub served_by_peer: u64,
     /// Whether it lacks a key that a stored secret needs and another member has.
     pub lacks_key: bool,
+    /// Whether it is set up as a member of a cluster, even if its lookup lists no other.
+    pub is_clustered: bool,
     /// The number of listed members, including itself.
     pub members: usize,
     /// The listed members that reject its handshake, because of their secret or their Raft group.
@@ -261,7 +263,7 @@ impl FitnessTracker {
             DataState::Refused => Some((Defect::Refused, true)),
             DataState::Removed => Some((Defect::Removed, true)),
             _ if self.is_outsider || seen.yielded_to.is_some() => Some((Defect::Refused, true)),
-            DataState::Missing => Some((Defect::Starting, seen.members > 1)),
+            DataState::Missing => Some((Defect::Starting, seen.is_clustered)),
             _ if seen.is_reloading => Some((Defect::Starting, true)),
             _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
             DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),

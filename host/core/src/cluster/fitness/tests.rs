@@ -32,6 +32,7 @@ fn at(applied: u64, committed: u64) -> Observation {
         heard_fit_peer: true,
         served_by_peer: 0,
         lacks_key: false,
+        is_clustered: true,
         members: 3,
         rejected_by: Vec::new(),
     }
@@ -119,7 +120,9 @@ fn member_with_nothing_to_serve_withdraws_even_if_it_hears_no_other() {
     assert_eq!(history(|_| alone(DataState::Missing)), "0: starting withdrawn");
     assert_eq!(history(|_| alone(DataState::Refused)), "0: refused withdrawn");
     assert_eq!(history(|_| alone(DataState::Removed)), "0: removed withdrawn");
-    assert_eq!(history(|_| Observation { members: 1, ..alone(DataState::Missing) }), "0: starting unready");
+    let unlisted = |is_clustered| Observation { is_clustered, members: 1, ..alone(DataState::Missing) };
+    assert_eq!(history(|_| unlisted(true)), "0: starting withdrawn");
+    assert_eq!(history(|_| unlisted(false)), "0: starting unready");
 }
 
 /// Returns which members withdraw, given the secret of each (`None` if it is down) and whether it has had a quorum.
