@@ -90,7 +90,11 @@ pub struct LookupOptions {
 
 /// Error returned when a node cannot get a member list at startup.
 #[derive(Debug, thiserror::Error)]
-#[error("lookup {name}: {reason}; no cached member list at {}", cache_path.display())]
+#[error(
+    "lookup {name}: {reason}; no cached member list at {}. Repair the source, or start this member with the \
+     lookup `file` until then",
+    cache_path.display()
+)]
 pub struct NoMembers {
     /// `lookup.type`.
     pub name: String,
