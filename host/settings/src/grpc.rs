@@ -82,8 +82,13 @@ impl TlsVersion {
 
 impl PortTls {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let enabled = section.get("enabled", false);
+        let enabled = section.optional("enabled");
         let mutual = section.get("mutual", false);
+        let plaintext = section.get("plaintext", true);
+        if enabled.is_none() && (mutual || !plaintext) {
+            section.problem("enabled", "must be true for `plaintext = false` or `mutual` to have an effect");
+        }
+        let enabled = enabled.unwrap_or(false);
         let mut file = |key, needed| if needed { section.required(key) } else { section.optional(key) };
         let certificate = file("certificate", enabled);
         let key = file("key", enabled);
@@ -94,7 +99,7 @@ impl PortTls {
             key,
             client_ca,
             mutual,
-            plaintext: section.get("plaintext", true),
+            plaintext,
             min_version: section.get("min-version", TlsVersion::Tls12),
         }
     }

@@ -176,6 +176,7 @@ fn invalid_tls_files_are_reported_with_a_fix() {
             &["the key in", "other.key cannot be used with the certificate in", "server.pem"],
         ),
         (config_with("client-ca", "broken.pem"), &["grpc.tls.client-ca", "broken.pem"]),
+        (Config::new().set("grpc.tls", "plaintext", "false"), &["grpc.tls.enabled", "must be true"]),
         (files.mutual().set("grpc.tls", "plaintext", "true"), &["grpc.tls.mutual", "plaintext = false"]),
         (
             Config::new().set("grpc.tls", "enabled", "true"),
