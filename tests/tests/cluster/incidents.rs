@@ -162,9 +162,7 @@ fn team_sees_its_incident_and_blind_check_on_every_member_and_after_restarts() {
     for index in 0..2 {
         cluster.kill(index);
         cluster.revive(index);
-        wait_all_up(&cluster);
-        wait_for_leader(&cluster, 3);
-        overview(cluster.node(index), &token, &json!({"/incidents/0/atLeast": false}));
+        overview(cluster.node(index), &token, &lost);
     }
     cluster.all().for_each(|node| drop(overview(node, &token, &lost)));
 

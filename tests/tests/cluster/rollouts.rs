@@ -313,6 +313,7 @@ fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
         (&difference["active"]["outcome"], &difference["candidate"]["outcome"]),
         (&expected.into(), &"failed".into())
     );
+    plugin.wait(|status| status["rollout"]["uncompared"] == 0);
     plugin.command("accept?");
     plugin.wait(|status| status["versions"][0]["sha256"] == fixed && status["rollout"].is_null());
     plugin.wait_healthy(3);
