@@ -15,4 +15,5 @@ mod request_id;
 pub mod request_stats;
 pub mod slots;
 pub mod tls;
+pub mod tls_clients;
 pub mod yielding;

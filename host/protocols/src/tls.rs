@@ -2,18 +2,20 @@
 //!
 //! Source: Nacos `RpcServerTlsConfig`, `OptionalTlsProtocolNegotiator`.
 
+use crate::tls_clients::TlsClients;
 use arc_swap::ArcSwapOption;
 use muster_base::date::format_utc;
 use muster_base::text::decode_lossy;
 use muster_core::Millis;
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::{AlertDescription, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use x509_cert::der::Decode as _;
@@ -222,28 +224,59 @@ impl TlsTerminator {
         }
     }
 
-    /// Performs the TLS handshake, or passes plaintext through if that is allowed.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<MaybeTlsStream> {
-        if self.plaintext && !starts_with_handshake(&stream).await? {
-            return Ok(MaybeTlsStream::Plain(stream));
-        }
-        self.acceptor.accept(stream).await.map(|stream| MaybeTlsStream::Encrypted(Box::new(stream)))
+    /// Returns whether the certificate is valid for a host name or an IP address.
+    pub fn names(&self, host: &str) -> bool {
+        let verify = || {
+            let certificate = CertificateDer::from(self.certificate.as_deref()?);
+            let parsed = ParsedCertificate::try_from(&certificate).ok()?;
+            rustls::client::verify_server_name(&parsed, &ServerName::try_from(host).ok()?).ok()
+        };
+        verify().is_some()
     }
+
+    /// Performs the TLS handshake, or passes plaintext through if that is allowed.
+    pub(crate) async fn accept(&self, stream: TcpStream, clients: &TlsClients) -> io::Result<MaybeTlsStream> {
+        let peer = stream.peer_addr()?.ip().to_canonical();
+        if !starts_with_handshake(&stream).await? {
+            clients.plaintext.record(Instant::now(), peer);
+            if self.plaintext {
+                return Ok(MaybeTlsStream::Plain(stream));
+            }
+        }
+        let accepted = self.acceptor.accept(stream).await;
+        if accepted.as_ref().is_err_and(is_certificate_refusal) {
+            clients.refusing.record(Instant::now(), peer);
+        }
+        accepted.map(|stream| MaybeTlsStream::Encrypted(Box::new(stream)))
+    }
+}
+
+fn is_certificate_refusal(error: &io::Error) -> bool {
+    use AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
+    matches!(
+        error.get_ref().and_then(|source| source.downcast_ref()),
+        Some(rustls::Error::AlertReceived(
+            BadCertificate | CertificateExpired | CertificateUnknown | UnknownCA
+        ))
+    )
 }
 
 /// A replaceable TLS configuration. A replacement applies to new connections.
 #[derive(Clone, Debug)]
-pub struct ReloadableTls(Arc<ArcSwapOption<TlsTerminator>>);
+pub struct ReloadableTls {
+    current: Arc<ArcSwapOption<TlsTerminator>>,
+    clients: Arc<TlsClients>,
+}
 
 impl ReloadableTls {
     /// Starts with `tls`. `None` means plaintext.
     pub fn new(tls: Option<TlsTerminator>) -> Self {
-        Self(Arc::new(ArcSwapOption::from_pointee(tls)))
+        Self { current: Arc::new(ArcSwapOption::from_pointee(tls)), clients: Arc::default() }
     }
 
     /// Replaces the configuration.
     pub fn replace(&self, tls: Option<TlsTerminator>) {
-        self.0.store(tls.map(Arc::new));
+        self.current.store(tls.map(Arc::new));
     }
 
     /// Returns the current certificate in DER, or `None` without TLS.
@@ -256,8 +289,14 @@ impl ReloadableTls {
         self.get()?.expiry
     }
 
-    pub(crate) fn get(&self) -> Option<Arc<TlsTerminator>> {
-        self.0.load_full()
+    /// Returns the clients that do not use TLS, or refuse the certificate.
+    pub fn clients(&self) -> &TlsClients {
+        &self.clients
+    }
+
+    /// Returns the current configuration, or `None` without TLS.
+    pub fn get(&self) -> Option<Arc<TlsTerminator>> {
+        self.current.load_full()
     }
 }
 

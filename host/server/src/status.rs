@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use muster_access::AccessControl;
 use muster_api::members::{
     AdmissionStatus, DiskUsage, MemberCondition, RaftCorruption, RaftMember, RaftProgress, RegistryCounts,
-    ServerCertificate, StatusReport,
+    SeenClient, ServerCertificate, StatusReport,
 };
 use muster_api::sites::SiteStatus;
 use muster_base::clock::Clock;
@@ -18,6 +18,8 @@ use muster_core::naming::{NamingCounters, ParamLimits, SourceSilence};
 use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
 use muster_core::{Millis, ServiceKey};
+use muster_protocols::tls::ReloadableTls;
+use muster_protocols::tls_clients::RecentAddresses;
 use muster_raft::{JoinState, RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_rollout::plugin_failures::PluginFailures;
@@ -53,8 +55,8 @@ pub(crate) struct StatusSources {
     pub(crate) rollouts: RolloutHandle,
     /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
-    /// Returns when the certificate of each port with TLS expires.
-    pub(crate) certificates: Box<dyn Fn() -> Vec<(&'static str, Millis)> + Send + Sync>,
+    /// The name and the TLS configuration of each port.
+    pub(crate) ports: [(&'static str, ReloadableTls); 2],
     pub(crate) clock: Clock,
 }
 
@@ -135,14 +137,26 @@ impl StatusCollector {
 
     /// Returns when the certificates of the ports with TLS, and those of the health checks, expire.
     pub(crate) fn certificates(&self) -> Vec<ServerCertificate> {
-        let StatusSources { certificates, plugins, clock, .. } = &self.0.sources;
+        let StatusSources { ports, plugins, clock, .. } = &self.0.sources;
         let describe = |port, service, not_after: Millis| ServerCertificate {
             port,
             service,
             not_after: not_after.0,
             seconds_left: not_after.since(clock.date()).0.div_ceil(1_000),
+            plaintext_clients: Vec::new(),
+            refusing_clients: Vec::new(),
         };
-        let of_ports = certificates().into_iter().map(|(port, expiry)| describe(port.into(), None, expiry));
+        let list = |recent: &RecentAddresses| {
+            let seen = recent.list(Instant::now()).into_iter();
+            seen.map(|(ip, age)| SeenClient { address: ip.to_string(), seconds_ago: age.as_secs() }).collect()
+        };
+        let of_ports = ports.iter().filter_map(|(port, tls)| {
+            Some(ServerCertificate {
+                plaintext_clients: list(&tls.clients().plaintext),
+                refusing_clients: list(&tls.clients().refusing),
+                ..describe((*port).into(), None, tls.expiry()?)
+            })
+        });
         let of_checks = plugins.check_certificates().into_iter().map(|(check, certificate)| {
             let target = &certificate.target;
             let service = ServiceKey::new(&target.namespace, &target.group, &target.service);

@@ -344,6 +344,24 @@ fn files_are_checked_against_the_schemas_beside_them_also_with_a_read_only_key()
 }
 
 #[test]
+fn the_status_warns_while_the_file_of_a_key_in_use_is_overwritten() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("config.key");
+    let write_key = |letter: &str| std::fs::write(&file, letter.repeat(42) + "A=").unwrap();
+    write_key("a");
+    let config = Config::new().set("secrets", "key", &format!("{{ file = {file:?} }}"));
+    let node = Node::with(config.set("config.encryption", "keys", "['secret:key']"));
+    publish(&node.http(), "G/cipher-db", "x", "");
+    for (letter, warns) in [("b", true), ("a", false)] {
+        write_key(letter);
+        eventually(DEADLINE, || {
+            let (status, output) = muster_tests::cli::muster_at(&node, &["status"]);
+            ensure(status == Some(0) && output.contains("Do not restart") == warns, || output)
+        });
+    }
+}
+
+#[test]
 fn a_reload_keeps_a_key_in_use_and_a_secret_whose_key_is_lost_is_replaced() {
     let mut node = Node::with(with_keys(Config::new(), &[1]));
     publish(&node.http(), "G/cipher-db", "x", "");

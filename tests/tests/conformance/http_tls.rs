@@ -55,9 +55,14 @@ fn one_port_serves_tls_and_plaintext_unless_disabled() {
     assert!(is_live_over_tls(&node, files.client(None, &[])).unwrap());
     node.get(LIVENESS).is(200, "OK");
     let (succeeded, output) = run_status(&node, &["--ca", &files.path("ca.pem")]);
-    assert!(succeeded, "{output}");
+    assert!(succeeded && output.contains("fails with plaintext = false: 127.0.0.1 (http, "), "{output}");
+    assert!(!output.contains("refuse the certificate"), "{output}");
     let (succeeded, output) = run_status(&node, &[]);
     assert!(!succeeded && output.contains("pass the CA certificate with --ca"), "{output}");
+    eventually(Duration::from_secs(60), || {
+        let (_, output) = run_status(&node, &["--ca", &files.path("ca.pem")]);
+        ensure(output.contains("clients refuse the certificate of a member: 127.0.0.1"), || output)
+    });
 
     let strict = Node::with(settings(&files, false));
     assert!(is_live_over_tls(&strict, files.client(None, &[b"http/1.1"])).unwrap());
@@ -93,6 +98,21 @@ fn certificate_is_reloaded_without_a_restart() {
             "the old one".into()
         })
     });
+}
+
+#[test]
+fn a_reload_refuses_a_certificate_that_no_longer_names_the_node() {
+    let files = TlsFiles::new();
+    let node = Node::with(settings(&files, false));
+    let key = rcgen::KeyPair::generate().unwrap();
+    let params = rcgen::CertificateParams::new(["muster.example".to_owned()]).unwrap();
+    files.write("server.pem", &params.signed_by(&key, &files.issuer).unwrap().pem());
+    files.write("server.key", &key.serialize_pem());
+    node.signal("HUP");
+    eventually(Duration::from_secs(60), || {
+        ensure(node.log().contains("it does not name 127.0.0.1"), || node.log())
+    });
+    assert!(is_live_over_tls(&node, files.client(None, &[])).unwrap());
 }
 
 #[test]

@@ -259,6 +259,17 @@ types! {
         pub not_after: u64,
         /// By the member's clock; 0 once it has expired.
         pub seconds_left: u64,
+        /// The latest clients that have sent plaintext to this port in the last five hours.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub plaintext_clients: Vec<SeenClient>,
+        /// The latest clients that have refused it in the last ten minutes.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub refusing_clients: Vec<SeenClient>,
+    }
+
+    pub struct SeenClient {
+        pub address: String,
+        pub seconds_ago: u64,
     }
 }
 

@@ -91,8 +91,9 @@ impl GrpcServer {
         let opened = match self.tls.get() {
             None => Ok(Ok(MaybeTlsStream::Plain(stream))),
             Some(tls) => {
+                let accepting = tls.accept(stream, self.tls.clients());
                 let opening =
-                    stop.run_until_cancelled(tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, tls.accept(stream)));
+                    stop.run_until_cancelled(tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, accepting));
                 let Some(opened) = Box::pin(opening).await else { return };
                 opened
             }

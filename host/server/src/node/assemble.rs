@@ -241,7 +241,6 @@ impl OpenedNode {
         monitor.clone().spawn(&stages.work);
         super::migration::watch(&stages.work, Arc::clone(&status), configs.clone(), registry.naming.clone());
         let hooks = events::start_hooks(&context, &registry).await?;
-        secret_files::watch(&stages.work, secrets.clone(), context.current_settings.clone());
         let site_context = SiteContext {
             naming: registry.naming.clone(),
             secrets: secrets.clone(),
@@ -265,7 +264,7 @@ impl OpenedNode {
             rollouts: registry.rollout_context.clone(),
             clock: clock.clone(),
         };
-        let served_tls = tls.clone();
+        secret_files::watch(&stages.work, reloader.clone());
         let collector = StatusCollector::new(StatusSources {
             status: Arc::clone(&status),
             store: store.clone(),
@@ -280,7 +279,7 @@ impl OpenedNode {
             plugin_failures: context.plugin_failures.clone(),
             rollouts: registry.rollouts.clone(),
             members: registry.members.list(),
-            certificates: Box::new(move || served_tls.expiries()),
+            ports: [("http", tls.http.clone()), ("grpc", tls.grpc.clone())],
             clock: clock.clone(),
         });
         context

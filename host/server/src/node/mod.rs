@@ -39,7 +39,6 @@ use assemble::OpenedNode;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::{Tasks, UnfinishedTasks};
 use muster_config::ConfigService;
-use muster_core::Millis;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
@@ -85,14 +84,6 @@ pub struct Node {
 struct PortsTls {
     http: ReloadableTls,
     grpc: ReloadableTls,
-}
-
-impl PortsTls {
-    /// Returns when the certificate of each port with TLS expires. The ports are `http` and `grpc`.
-    fn expiries(&self) -> Vec<(&'static str, Millis)> {
-        let ports = [("http", &self.http), ("grpc", &self.grpc)];
-        ports.into_iter().filter_map(|(port, tls)| Some((port, tls.expiry()?))).collect()
-    }
 }
 
 /// Groups of tasks, in shutdown order.

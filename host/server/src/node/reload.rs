@@ -13,7 +13,7 @@ use muster_base::secret::Secret;
 use muster_base::status::NodeStatus;
 use muster_config::{ConfigService, Keyring, ReadError};
 use muster_events::hooks::{Hooks, PreparedHooks};
-use muster_protocols::tls::TlsTerminator;
+use muster_protocols::tls::{ReloadableTls, TlsTerminator};
 use muster_registry::filters::{FilterBinder, LocalFilters};
 use muster_registry::named_checks;
 use muster_registry::naming::NamingError;
@@ -35,6 +35,11 @@ enum ReloadError {
     Site(#[from] SiteError),
     #[error("{0}")]
     Expired(String),
+    #[error(
+        "{0}.tls.certificate: unlike the previous certificate, it does not name {1}, the address of this node. \
+         Replace it, or restart the node if no client uses that address"
+    )]
+    LacksAddress(&'static str, String),
     #[error(
         "config.encryption.keys lacks a key that stored secrets still need ({}): put it back after the new \
          key, and run `muster config encrypt` before you remove it",
@@ -153,8 +158,8 @@ impl SettingsReloader {
         }
         let settings = self.current.load_full();
         let certificates = [
-            unexpired(setup::grpc_tls(&settings), &self.clock).map(|tls| self.tls.grpc.replace(tls)),
-            unexpired(setup::http_tls(&settings), &self.clock).map(|tls| self.tls.http.replace(tls)),
+            self.renew("grpc", &self.tls.grpc, setup::grpc_tls(&settings)),
+            self.renew("http", &self.tls.http, setup::http_tls(&settings)),
             self.providers.reload_certificates().map_err(|error| StartError::from(error).into()),
         ];
         for error in certificates.into_iter().filter_map(Result::err) {
@@ -170,6 +175,41 @@ impl SettingsReloader {
             Some(_) => tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again"),
         }
         ReloadOutcome { settings, errors, need_restart, warnings }
+    }
+
+    /// Replaces the TLS configuration of a port, unless clients would refuse the new certificate.
+    fn renew(
+        &self,
+        port: &'static str,
+        current: &ReloadableTls,
+        loaded: Result<Option<TlsTerminator>, StartError>,
+    ) -> Result<(), ReloadError> {
+        let new = unexpired(loaded, &self.clock)?;
+        if let Some((old, new)) = current.get().zip(new.as_ref())
+            && let Some(own) = self.rollouts.members.load().first()
+            && old.names(&own.ip)
+            && !new.names(&own.ip)
+        {
+            return Err(ReloadError::LacksAddress(port, own.ip.clone()));
+        }
+        current.replace(new);
+        Ok(())
+    }
+
+    /// Reports whether stored secrets need a key that its file no longer has. The next start would lose them.
+    pub(super) async fn review_key_files(&self) {
+        const KEY_OVERWRITTEN: &str = "the file of an encryption key has changed, and stored secrets need the \
+            previous key. Do not restart: put that key back, or first save them with `muster config export`";
+        let is_intact = match setup::keyring(&self.current.load(), &self.secrets) {
+            Ok(keyring) => self.configs.keys_lost_by(&keyring).await.is_ok_and(|lost| lost.is_empty()),
+            Err(_) => false,
+        };
+        if !is_intact {
+            tracing::error!("{KEY_OVERWRITTEN}");
+            self.status.reload.set(Some(KEY_OVERWRITTEN.into()));
+        } else if self.status.reload.failure().is_some_and(|reason| *reason == KEY_OVERWRITTEN) {
+            self.status.reload.set(None);
+        }
     }
 
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {

@@ -1,18 +1,18 @@
 //! Reloads secrets when their files change. Kubernetes, for one, replaces tokens without sending a signal.
 
-use super::reload::{BOOTSTRAP_PASSWORD_ADVICE, BOOTSTRAP_PASSWORD_KEY};
+use super::reload::{BOOTSTRAP_PASSWORD_ADVICE, BOOTSTRAP_PASSWORD_KEY, SettingsReloader};
 use muster_base::secret::Secret;
 use muster_base::tasks::Tasks;
-use muster_settings::plugin_secrets::{SecretFileWatcher, SecretStore, parse_reference};
-use muster_settings::{CurrentSettings, Settings};
+use muster_settings::Settings;
+use muster_settings::plugin_secrets::{SecretFileWatcher, parse_reference};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Spawns the task that polls the files of `secrets`.
-pub(super) fn watch(tasks: &Tasks, secrets: SecretStore, settings: CurrentSettings) {
+/// Spawns the task that polls the files of the secrets.
+pub(super) fn watch(tasks: &Tasks, reloader: SettingsReloader) {
     tasks.spawn("secret-files", |stop| async move {
-        let mut watcher = SecretFileWatcher::new(secrets);
+        let mut watcher = SecretFileWatcher::new(reloader.secrets.clone());
         loop {
             let poll = async move {
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -23,7 +23,13 @@ pub(super) fn watch(tasks: &Tasks, secrets: SecretStore, settings: CurrentSettin
             (events, watcher) = polled?;
             for event in events {
                 match event {
-                    Ok(secret) => log_change(&settings.load(), &secret),
+                    Ok(secret) => {
+                        let settings = reloader.current.load_full();
+                        log_change(&settings, &secret);
+                        if is_encryption_key(&settings, &secret) {
+                            reloader.review_key_files().await;
+                        }
+                    }
                     Err(error) => {
                         tracing::warn!(%error, "failed to reload a secret; keeping the previous value")
                     }
@@ -31,6 +37,10 @@ pub(super) fn watch(tasks: &Tasks, secrets: SecretStore, settings: CurrentSettin
             }
         }
     });
+}
+
+fn is_encryption_key(settings: &Settings, secret: &str) -> bool {
+    settings.config.encryption.keys.iter().any(|key| parse_reference(key.reveal()) == Some(secret))
 }
 
 /// Logs whether the new value of `secret` is in use, or what it needs for that.
@@ -42,7 +52,7 @@ fn log_change(settings: &Settings, secret: &str) {
         } else {
             tracing::warn!(secret, key, "the file of a secret changed, and its setting needs a restart");
         }
-    } else if settings.config.encryption.keys.iter().any(refers_to_it) {
+    } else if is_encryption_key(settings, secret) {
         tracing::warn!(secret, "the file of an encryption key changed; send SIGHUP to use it");
     } else {
         tracing::info!(secret, "reloaded a secret whose file changed");

@@ -1,5 +1,7 @@
 //! The verdict on the whole cluster, as `muster status` shows it.
 
+mod tls;
+
 use super::problem::{self, Impact, Problem, ProblemText};
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegistration};
 use muster_api::migration::MigrationSummary;
@@ -19,7 +21,7 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
             let selected = problems.iter().filter(|problem| Impact::of(problem.code) == impact);
             selected.flat_map(coded_findings).collect::<Vec<_>>()
         });
-    notices.splice(..0, silent_source(&members));
+    notices.splice(..0, silent_source(&members).into_iter().chain(tls::warnings(&members)));
     notices.extend(ignored_deregistrations(&members));
     let well = findings.is_empty();
     let warning_count = warnings.len() + notices.len();

@@ -328,7 +328,7 @@ fn provider(
 
 fn certificate(
     name: &str,
-    ServerCertificate { port, service, not_after, seconds_left }: &ServerCertificate,
+    ServerCertificate { port, service, not_after, seconds_left, .. }: &ServerCertificate,
 ) -> Option<Problem> {
     let (code, verb) = match seconds_left {
         0 => (Code::CertificateExpired, "expired"),
