@@ -149,7 +149,7 @@ types! {
     /// A caller sees those whose whole scope it may read, and those that cover a service that it may read.
     pub struct ListEvacuations {}
 
-    /// Report where the calls of a scope would go in an evacuation, as this member sees it. Store nothing.
+    /// Report where the calls of a scope would go in an evacuation. Store nothing.
     ///
     /// Needs read access to the whole scope.
     #[serde(deny_unknown_fields)]
@@ -159,7 +159,8 @@ types! {
 
     /// Move the calls of a scope to the other sites, on all members.
     ///
-    /// Needs write access to the whole scope. Responds with 409 if the plan has gaps, or no service.
+    /// Needs write access to the whole scope. Responds with 409 if the plan has gaps, a member without
+    /// copies, or no service.
     #[serde(deny_unknown_fields)]
     pub struct Evacuate {
         pub scope: EvacuationScope,
@@ -185,6 +186,12 @@ types! {
         /// The number of further gaps.
         #[serde(default, skip_serializing_if = "is_default")]
         pub omitted_gaps: usize,
+        /// The other members at which more services have no copy, so that their callers would stay.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub members_without_copies: Vec<String>,
+        /// The members that have not said which copies they have.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<crate::common::MissingMember>,
     }
 
     /// A service, or a part of it, that has no copy to go to, or fewer copies than instances.

@@ -63,3 +63,31 @@ fn member_without_a_quorum_reads_but_does_not_serve_and_each_restarts_from_its_o
     }
     assert_eq!(status(west.node(2), "east")["copies"], 0);
 }
+
+#[test]
+fn an_evacuation_is_refused_while_a_member_has_no_copies() {
+    let east = Node::with(Config::new());
+    let site = table("east", &[url(east.port())]);
+    let mut west = Cluster::start(3);
+    let mut read_east = |index| {
+        west.stop(index);
+        west.revive_with(index, |config| config.append(&site));
+        west.wait_all_ready();
+    };
+    [0, 1].into_iter().for_each(&mut read_east);
+    let _providers = [register(&east, "pay", "127.0.1.1"), register(west.node(0), "pay", "127.0.2.1")];
+    wait_all_list_host(&west, "pay", "127.0.2.1");
+    (0..2).for_each(|index| drop(wait_for_copies(west.node(index), "east", 1)));
+    let evacuate = ["site", "evacuate", "--service", "pay"];
+    let refusal = "the callers at these members would stay, for lack of copies";
+    eventually(ELECTION_TIMEOUT, || {
+        let (code, output) = muster_at(west.node(0), &[&evacuate[..], &["--dry-run"]].concat());
+        ensure(code == Some(1) && output.contains(refusal), || output)
+    });
+
+    west.kill(2);
+    eventually(ELECTION_TIMEOUT, || {
+        let (code, output) = muster_at(west.node(0), &evacuate);
+        ensure(code == Some(0) && output.contains("it is not known whether the callers at member"), || output)
+    });
+}

@@ -4,6 +4,7 @@ use super::text::{print_first, print_some};
 use crate::node_api::NodeClient;
 use crate::output::count;
 use crate::{Failure, print_line, warn};
+use muster_api::common::MissingMember;
 use muster_api::sites::{
     EndEvacuation, Evacuate, EvacuationGap, EvacuationPlan, ListEvacuations, PlanEvacuation,
 };
@@ -60,6 +61,9 @@ pub(super) async fn run(arguments: &EvacuateArgs) -> Result<(), Failure> {
     }
     let plan = server.call(&PlanEvacuation { scope: scope.clone() }).await?.data;
     print_gaps(&plan);
+    for MissingMember { member, reason, .. } in &plan.missing_members {
+        warn(format!("it is not known whether the callers at member {member} would move: {reason}"));
+    }
     match obstacle(&plan) {
         Some(obstacle) if *force => warn(obstacle),
         Some(obstacle) if plan.services == 0 => {
@@ -102,11 +106,15 @@ async fn undo(server: &NodeClient, scope: EvacuationScope, label: &str) -> Resul
     Ok(())
 }
 
-fn obstacle(plan: &EvacuationPlan) -> Option<&'static str> {
+fn obstacle(plan: &EvacuationPlan) -> Option<String> {
     if plan.services == 0 {
-        return Some("no service in this scope has an instance in service here");
+        return Some("no service in this scope has an instance in service here".into());
     }
-    (!plan.gaps.is_empty()).then_some("the other sites cannot take all of these calls")
+    if !plan.gaps.is_empty() {
+        return Some("the other sites cannot take all of these calls".into());
+    }
+    let members = Some(plan.members_without_copies.join(", ")).filter(|all| !all.is_empty())?;
+    Some(format!("the callers at these members would stay, for lack of copies: {members}"))
 }
 
 fn outcome(plan: &EvacuationPlan) -> String {

@@ -118,6 +118,7 @@ pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     handlers.register_with(survey::causes::CAUSES, api, survey::causes::respond);
     handlers.register_with(survey::concerns::CONCERNS, api, survey::concerns::respond);
     handlers.register_with(survey::situation::SITUATION, api, survey::situation::respond);
+    handlers.register_with(v3::evacuations::STRANDED, api, v3::evacuations::respond);
     v3::address::member_requests(handlers, api);
     handlers.register_with(v3::clients::local::CLIENTS, api, v3::clients::local::respond_list);
     handlers.register_with(v3::clients::local::CLIENT, api, v3::clients::local::respond_detail);

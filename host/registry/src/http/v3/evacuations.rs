@@ -4,11 +4,12 @@ use super::sites::authorize_scope;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::router::Table;
-use crate::http::{codes, survey};
+use crate::http::{NamingApi, codes, survey};
 use http::StatusCode;
 use muster_api::sites::{
     EndEvacuation, Evacuate, EvacuationGap, EvacuationPlan, ListEvacuations, PlanEvacuation,
 };
+use muster_cluster::{RequestKind, missing_members};
 use muster_core::ServiceKey;
 use muster_core::access::Action;
 use muster_core::naming::{ServicePart, Shortfall};
@@ -17,6 +18,10 @@ use muster_core::sites::{Evacuation, EvacuationScope, MAX_EVACUATIONS};
 use muster_protocols::http::V3;
 use muster_protocols::route;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Requests the number of services and parts of them in a scope of which a member has no copy.
+pub(crate) const STRANDED: RequestKind = RequestKind { name: "stranded-services" };
 
 const MAX_LISTED_GAPS: usize = 10_000;
 /// Maximum number of gaps that a refusal names.
@@ -60,12 +65,40 @@ async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Resu
     survey_scope(call, &scope).await
 }
 
+/// Returns this member's plan, with the members whose callers could not follow it. Each reads the sites itself.
 async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
     call.app.lists.ensure_all_current()?;
-    let published = call.app.naming.published().clone();
-    let filters = call.app.lists.filters().clone();
+    let (own, others) = tokio::join!(
+        survey::offload(call, planner(call.app, scope)),
+        call.app.peers.request_all::<usize>(STRANDED, scope)
+    );
+    let own = own?;
+    let stranded = count_stranded(&own);
+    let without_copies = others.value.into_iter().filter(|response| response.value > stranded);
+    Ok(EvacuationPlan {
+        members_without_copies: without_copies.map(|response| response.member).collect(),
+        missing_members: missing_members(others.missing),
+        ..own
+    })
+}
+
+/// Handles [`STRANDED`].
+pub(crate) async fn respond(app: Arc<NamingApi>, scope: EvacuationScope) -> Option<usize> {
+    app.lists.ensure_all_current().ok()?;
+    let plan = tokio::task::spawn_blocking(planner(&app, &scope)).await.ok()?;
+    Some(count_stranded(&plan))
+}
+
+fn count_stranded(plan: &EvacuationPlan) -> usize {
+    plan.gaps.iter().filter(|gap| gap.copies == 0).count()
+}
+
+/// Returns the function that makes the plan of this member. It may take long.
+fn planner(app: &NamingApi, scope: &EvacuationScope) -> impl FnOnce() -> EvacuationPlan + Send + use<> {
+    let published = app.naming.published().clone();
+    let filters = app.lists.filters().clone();
     let scope = scope.scope();
-    let scan = move || {
+    move || {
         let mut services = published.snapshots(|snapshot| scope.covers_service(&snapshot.key));
         services.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut plan = EvacuationPlan::default();
@@ -80,8 +113,7 @@ async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<Evacua
             plan.gaps.extend(outlook.shortfalls.into_iter().take(room).map(|one| gap(&service.key, one)));
         }
         EvacuationPlan { sites: sites.into_iter().collect(), ..plan }
-    };
-    survey::offload(call, scan).await
+    }
 }
 
 fn gap(service: &ServiceKey, Shortfall { part, instances, copies }: Shortfall<'_>) -> EvacuationGap {
@@ -119,6 +151,7 @@ fn objection(scope: &EvacuationScope, plan: &EvacuationPlan) -> Option<String> {
     let mut named: Vec<_> = plan.gaps.iter().take(MAX_NAMED_GAPS).map(describe).collect();
     let further = plan.gaps.len() + plan.omitted_gaps - named.len();
     named.extend((further > 0).then(|| format!("and {further} more")));
+    named.extend(plan.members_without_copies.iter().map(|member| format!("member {member} lacks copies")));
     (!named.is_empty()).then(|| named.join("; "))
 }
 

@@ -6,7 +6,7 @@ mod bindings;
 mod client;
 pub(super) mod clients;
 mod comparison;
-mod evacuations;
+pub(crate) mod evacuations;
 pub(super) mod explain;
 mod filters;
 mod imported;

@@ -13,6 +13,8 @@ use serde_json::json;
 
 /// Maximum number of warnings about services and configurations.
 const MAX_NOTICES: usize = 100;
+/// The time of a sync from which writes can exceed the 3 s that SDKs wait, in milliseconds.
+const SLOW_SYNC_MS: u64 = 2_000;
 
 pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) -> ClusterHealth {
     problem::sort(&mut problems);
@@ -22,6 +24,7 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
             selected.flat_map(coded_findings).collect::<Vec<_>>()
         });
     notices.splice(..0, silent_source(&members).into_iter().chain(tls::warnings(&members)));
+    notices.extend(members.iter().filter_map(slow_disk));
     notices.extend(ignored_deregistrations(&members));
     let well = findings.is_empty();
     let warning_count = warnings.len() + notices.len();
@@ -51,6 +54,18 @@ fn silent_source(members: &[MemberReport]) -> Option<CodedFinding> {
         ),
         advice: "start Nacos and the link, or move their providers to Muster; see `muster migration status`"
             .into(),
+    })
+}
+
+fn slow_disk(member: &MemberReport) -> Option<CodedFinding> {
+    let time = member.read_status().ok()??.disk.sync_ms.filter(|time| *time >= SLOW_SYNC_MS)?;
+    Some(CodedFinding {
+        code: "disk-slow".into(),
+        what: format!(
+            "a disk sync takes {time} ms on {}, so its clients' writes can time out",
+            member.member
+        ),
+        advice: "give it a faster disk, or stop it, so that its clients move".into(),
     })
 }
 

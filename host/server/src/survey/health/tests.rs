@@ -205,6 +205,15 @@ fn what_a_member_reports_is_a_problem_with_advice() {
 }
 
 #[test]
+fn a_disk_on_which_writes_time_out_is_a_warning() {
+    for (millis, warnings) in [(1_999, 0), (2_000, 1)] {
+        let health =
+            compared(Comparison::default(), |all| all[2]["status"]["disk"]["syncMs"] = millis.into());
+        assert_eq!((health.well, health.warning_count), (true, warnings));
+    }
+}
+
+#[test]
 fn a_certificate_that_expires_soon_is_a_warning() {
     for (days, warnings) in [(13, 1), (14, 0)] {
         let certificates = json!([{"port": "http", "notAfter": 0, "secondsLeft": days * 24 * 3600}]);
