@@ -234,13 +234,7 @@ async fn wait_for_rollout(
             .find(|version| version.has_digests(&stored.sha256, &stored.manifest_sha256));
         let history =
             history_lines(installed.and_then(|version| version.story.as_deref()).unwrap_or_default());
-        // Behind a load balancer, each poll may reach another member.
-        for line in history {
-            if !printed.contains(&line) {
-                print_line(&line);
-                printed.push(line);
-            }
-        }
+        history.into_iter().for_each(|line| print_once(&mut printed, line));
         if installed.is_none()
             && let Some(obstacle) = plugin.obstacle.clone().filter(|text| *text != last)
         {
@@ -278,7 +272,9 @@ async fn wait_for_rollout(
                 }
             }
             Some(State::Failed | State::Withdrawn) => return Ok(exit::FAILED),
-            Some(State::Paused) if awaits_comparisons(server, name, kind).await? => {}
+            Some(State::Paused) if awaits_comparisons(server, name, kind).await? => {
+                print_once(&mut printed, "    waiting for a comparison on every target".into());
+            }
             Some(State::Paused) if paused_polls == POLLS_AFTER_PAUSE => {
                 let kind = if plugins.len() > 1 { format!(" --kind {kind}") } else { String::new() };
                 let arguments = format!("{name}{kind} --server {}", server.url);
@@ -290,13 +286,19 @@ async fn wait_for_rollout(
             Some(State::Paused) => paused_polls += 1,
             _ => {
                 let current = plugin.rollout.as_ref().map(waiting_for).unwrap_or_default();
-                if current != last && !current.is_empty() {
-                    print_line(&current);
-                }
-                last = current;
+                print_once(&mut printed, current);
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints a line unless it is empty or has been printed. Behind a load balancer, each poll may reach another
+/// member.
+fn print_once(printed: &mut Vec<String>, line: String) {
+    if !line.is_empty() && !printed.contains(&line) {
+        print_line(&line);
+        printed.push(line);
     }
 }
 
