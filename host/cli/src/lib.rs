@@ -161,7 +161,7 @@ enum Command {
     /// Validates the file and its checks, then makes the changes, and starts no more once one has
     /// failed. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
     /// --prune; services and bindings are never deleted.
-    /// It probes with new checks for a few seconds, and warns if a healthy instance would fail.
+    /// It first probes with new checks, and warns if a healthy instance would fail.
     Apply(naming::apply::ApplyArgs),
     /// Read, publish, search and roll back configurations
     Config {

@@ -163,9 +163,16 @@ fn binding_again_keeps_the_threshold_and_names_the_options_that_it_drops() {
     prints(&node, 0, "apply services.toml", "has --fall 3, and its replacement does not");
     prints(&node, 0, "check list", "TCP - --protect-threshold 0.3 check bind\n");
     prints(&node, 0, "apply services.toml", "no changes");
-    write(&node, "[[binding]]\ntype = 'TCP'\nprotect-threshold = 0");
-    exits(&node, 0, "apply services.toml");
-    prints(&node, 0, "check list", "TCP - - check bind\n");
+    for (line, command) in
+        [("protect-threshold = 0", "apply services.toml"), ("", "apply services.toml --prune")]
+    {
+        exits(&node, 0, "check bind TCP --protect-threshold 0.3");
+        write(&node, &format!("[[binding]]\ntype = 'TCP'\n{line}"));
+        exits(&node, 0, command);
+        prints(&node, 0, "check list", "TCP - - check bind\n");
+    }
+    exits(&node, 0, "check bind HTTP --service web");
+    prints(&node, 0, "apply services.toml --prune", "`muster check unbind -n public --service web`");
 }
 
 #[test]
@@ -182,8 +189,32 @@ fn a_check_that_only_a_minority_passes_must_be_forced() {
     }
     prints(&node, 1, "service check web HTTP", "Nothing was saved; correct the check, or pass --force");
     assert_eq!(listed(&node), as_healthy(&[&new, &old, &older]));
+
+    exits(&node, 0, "service check web TCP");
+    write(&node, &format!("{}[[service]]\nname = 'web'\nephemeral = true\n", files[1]));
+    prints(&node, 1, "apply services.toml --prune", "fails 2 healthy instances");
     exits(&node, 0, "service check web HTTP --force");
     wait_for_list(&node, &[&new]);
+}
+
+#[test]
+fn a_check_that_changes_a_role_must_be_forced() {
+    let node = Node::with(quick());
+    let _servers = [200, 202].map(|status| provider(&node, "DEFAULT", status));
+    exits(&node, 0, "service update web --facts role");
+    let check = |code, primary: u16, flags: &str| {
+        let role = format!(r#"if http_get("/").status == {primary} {{ "primary" }} else {{ "replica" }}"#);
+        write(&node, &format!(r#"fact("role", {role}); passed()"#));
+        exits(&node, code, &format!("service check web SCRIPT --script services.toml{flags}"));
+    };
+    check(0, 200, "");
+    eventually(DEADLINE, || {
+        let list = node.get(LIST).body;
+        ensure(list.matches("muster.fact.role").count() == 2, || list)
+    });
+    check(1, 202, " --dry-run --exit-code");
+    check(1, 202, "");
+    check(0, 202, " --force");
 }
 
 #[test]

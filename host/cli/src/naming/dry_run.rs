@@ -1,4 +1,4 @@
-//! Tries a service's check before it is saved: as a dry run, or briefly for a warning.
+//! Tries a service's check before it is saved: as a dry run, or briefly for a warning or a refusal.
 
 use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, Progress, print_line, warn};
@@ -6,7 +6,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::naming::{InstanceHealth, InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
-use muster_core::facts::LIKELY_MISTAKE;
+use muster_core::facts::{KEY_ROLE, LIKELY_MISTAKE, ROLE};
 use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
@@ -38,8 +38,10 @@ const MAX_INSTANCES: usize = 100;
 /// Number of instances that are probed at once, each with up to two checks. All may be on one host.
 const CONCURRENCY: usize = 16;
 
-/// Maximum time for which a command that only warns compares.
+/// Time for which a command starts probes with a check that it is about to save.
 pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
+
+const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
 
 /// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
 pub(super) fn without_copies<'a>(
@@ -72,14 +74,24 @@ pub(super) fn refuse_majority(subject: &str, failing: usize, passing: usize) -> 
         return Ok(());
     }
     Err(Failure::failed(format!(
-        "{subject} fails {}, and would give their calls to {passing}. Nothing was saved; correct the check, or \
-         pass --force",
+        "{subject} fails {}, and would give their calls to {passing}. {REFUSAL}",
         count(failing, "healthy instance")
     )))
 }
 
-/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass. Returns
-/// whether they do. Fails if the check's account is too weak for it, and unless it `is_forced`, if most fail.
+/// Returns the role of an instance, if a verdict would give it another one, or pass it without any.
+fn lost_role<'a>(instance: &'a InstanceState, result: &CheckTestResult) -> Option<&'a String> {
+    // The node decides on the role of a writable server that is set up to replicate.
+    let has_channel = result.facts.contains_key("channel");
+    let differs = |role: &&String| result.facts.get(ROLE).map_or_else(|| is_pass(result), |new| new != *role);
+    instance.values.metadata.get(KEY_ROLE).filter(|role| !has_channel && differs(role))
+}
+
+/// Probes the healthy instances with `check`, and warns unless all pass in their present roles. Returns whether
+/// they do. It starts probes for `time_limit`, and lets them end, so that timeouts count too.
+///
+/// Fails if the check's account is too weak for it. Unless it `is_forced`, also fails if most instances do, or
+/// if one would change its role.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
     state: &ServiceContents,
@@ -94,13 +106,14 @@ pub(super) async fn passes_or_warn(
     let (instances, copied) = without_copies(state, cluster);
     warn_of_copies(&subject, copied);
     let healthy = instances.into_iter().filter(|one| must_pass(one));
-    let probes = stream::iter(healthy.clone()).map(|one| async move {
-        Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
-    });
-    let results = probes.buffer_unordered(CONCURRENCY).take_until(tokio::time::sleep(time_limit));
+    let started = stream::iter(healthy.clone()).take_until(tokio::time::sleep(time_limit));
+    let probes = started
+        .map(|one| async move { Some((one, client.test_check(one, check, false).await.ok()?.result?)) });
+    let results = probes.buffer_unordered(CONCURRENCY);
     let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
     warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
-    if let Some((address, result)) = results.iter().find(|(_, result)| lacks_grant(result)) {
+    if let Some((instance, result)) = results.iter().find(|(_, result)| lacks_grant(result)) {
+        let address = instance.address();
         let text = format!("{subject} cannot follow the replication; {address}: {}", result.message);
         // The timing of a check in use must remain adjustable.
         if !follows_replication(state, cluster) {
@@ -113,7 +126,8 @@ pub(super) async fn passes_or_warn(
     let (inconclusive, failed): (Vec<_>, Vec<_>) =
         others.partition(|(_, result)| result.outcome.0 == Outcome::Inconclusive.as_str());
     for (found, what) in [(&failed, "fails"), (&inconclusive, "gives no verdict")] {
-        if let Some((address, result)) = found.first() {
+        if let Some((instance, result)) = found.first() {
+            let address = instance.address();
             let instances = count(found.len(), "healthy instance");
             warn(format!("{subject} {what} on {instances}; {address}: {}", describe(Some(result))));
         }
@@ -121,12 +135,28 @@ pub(super) async fn passes_or_warn(
     if not_probed > 0 {
         warn(format!("{subject} could not be tried on {} in time", count(not_probed, "healthy instance")));
     }
-    if !is_forced {
-        // A check for writers is meant to fail all replicas.
-        let failing = failed.iter().filter(|(_, result)| !result.facts.contains_key("role")).count();
-        refuse_majority(&subject, failing, results.len() - failed.len() - inconclusive.len())?;
+    let mut lost_roles =
+        results.iter().filter_map(|(one, result)| Some((one, result, lost_role(one, result)?)));
+    let lost =
+        lost_roles.clone().find(|(_, result, _)| result.facts.contains_key(ROLE)).or(lost_roles.next());
+    if let Some((instance, result, role)) = lost {
+        let new = result.facts.get(ROLE);
+        let change = new.map_or_else(|| "no role".to_owned(), |new| format!("the role {new}"));
+        let text = format!("{subject} gives {} {change} instead of {role}", instance.address());
+        if new.is_some() && !is_forced {
+            return Err(Failure::failed(format!("{text}. {REFUSAL}")));
+        }
+        warn(text);
     }
-    Ok(failed.len() + inconclusive.len() + not_probed == 0)
+    if !is_forced {
+        let passed: Vec<_> = results.iter().map(|(_, result)| result).filter(|one| is_pass(one)).collect();
+        let passed_roles: BTreeSet<_> = passed.iter().filter_map(|one| one.facts.get(ROLE)).collect();
+        // A check for writers is meant to fail all replicas.
+        let has_other_role = |role| !passed_roles.is_empty() && !passed_roles.contains(role);
+        let failing = failed.iter().filter(|(_, result)| !result.facts.get(ROLE).is_some_and(has_other_role));
+        refuse_majority(&subject, failing.count(), passed.len())?;
+    }
+    Ok(failed.len() + inconclusive.len() + not_probed == 0 && lost.is_none())
 }
 
 /// Returns whether the check's account may not see the replication of a database.
@@ -150,7 +180,8 @@ fn is_pass(result: &CheckTestResult) -> bool {
     [Outcome::Passed, Outcome::Warning].iter().any(|outcome| result.outcome.0 == outcome.as_str())
 }
 
-/// Lists the verdicts that would change. Returns whether the healthy instances that were probed pass.
+/// Lists the verdicts that would change. Returns whether the healthy instances that were probed pass in
+/// their present roles.
 pub(super) async fn run(
     client: &ServiceClient<'_>,
     state: &ServiceContents,
@@ -185,8 +216,10 @@ pub(super) async fn run(
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
     warn_of_mistakes("the check", tests.iter().filter_map(|(_, test)| test.result.as_ref()));
     let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| must_pass(instance));
-    let is_accepted = |result| is_pass(result) && !lacks_grant(result);
-    let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_accepted));
+    let is_accepted =
+        |one, result| is_pass(result) && !lacks_grant(result) && lost_role(one, result).is_none();
+    let all_pass =
+        healthy.all(|(one, (_, test))| test.result.as_ref().is_some_and(|new| is_accepted(one, new)));
     let to_json = |(address, test): &(String, CheckTest)| {
         json!({
             "address": address,

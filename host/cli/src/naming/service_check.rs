@@ -70,7 +70,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     hide_failing: Option<bool>,
-    /// Save the check even if it fails most healthy instances
+    /// Save the check even if it fails most healthy instances, or changes their roles
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -197,7 +197,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
                 && preview.exit_code
             {
-                return Err(Failure::failed("a healthy instance would not pass"));
+                return Err(Failure::failed("a healthy instance would not pass, or would change its role"));
             }
             if may_lack_plugin && preview.exit_code {
                 return Err(Failure::failed(

@@ -1,19 +1,64 @@
 //! The check bindings of a file.
 
 use super::plan::Action;
+use crate::naming::check_text::scope_arguments;
 use crate::naming::comparison::{changes, warn_of_gaps};
 use crate::naming::dry_run::refuse_majority;
 use crate::naming::replaced_binding::inherit_options;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
-use muster_api::naming::{BindCheck, BindingComparison, CheckDefinition, CompareCheckBinding, PlannedChecks};
+use muster_api::naming::{
+    BindCheck, BindingComparison, CheckBinding, CheckDefinition, CompareCheckBinding, ListCheckBindings,
+    PlannedChecks,
+};
+use muster_core::ServiceKey;
 use muster_core::check_binding::BindingScope;
-use muster_settings::declaration::DeclaredBinding;
+use muster_core::service::ClusterSettings;
+use muster_settings::declaration::{DeclaredBinding, DeclaredService};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Maximum number of services that the warnings about one binding name.
 const MAX_NAMED_SERVICES: usize = 10;
+
+pub(super) type DeclaredBindings = BTreeMap<BindingScope, DeclaredBinding>;
+
+/// Returns the declared check that all instances of a service cluster get once it has none of its own.
+pub(super) fn successor<'a>(
+    declared: &'a DeclaredBindings,
+    (service, cluster): (&ServiceKey, &str),
+    is_ephemeral: bool,
+) -> Option<&'a ClusterSettings> {
+    let covering = declared.iter().filter(|(scope, _)| {
+        scope.clusters().covers_cluster(service, cluster) && scope.instances.includes(is_ephemeral)
+    });
+    let (scope, binding) = covering.max_by_key(|(scope, _)| scope.clusters().specificity())?;
+    (scope.metadata.is_empty() && binding.check.port_key.is_none()).then_some(&binding.check.settings)
+}
+
+/// Names the other bindings in the namespaces of a file. One may be left of a commit that was reverted, but
+/// may as well belong to another file, so it stays.
+pub(super) async fn warn_of_undeclared_bindings(
+    server: &NodeClient,
+    services: &[DeclaredService],
+    declared: &DeclaredBindings,
+) {
+    let bound = declared.keys().map(|scope| scope.namespace.as_str());
+    let namespaces: BTreeSet<_> = services.iter().map(|one| one.key.namespace()).chain(bound).collect();
+    let stored = match server.call(&ListCheckBindings {}).await {
+        Ok(stored) => stored.data,
+        Err(failure) => return warn(format!("cannot tell whether there are other bindings: {failure}")),
+    };
+    for CheckBinding { scope, .. } in stored.iter().filter(|one| one.check.is_some()) {
+        if namespaces.contains(scope.namespace.as_str()) && !declared.contains_key(scope) {
+            warn(format!(
+                "binding {scope} is not in the file, and stays; to remove it, run `muster check unbind {}`",
+                scope_arguments(scope)
+            ));
+        }
+    }
+}
 
 /// A declared binding that differs from the stored one.
 pub(super) struct BindingChange {
@@ -39,6 +84,7 @@ impl BindingChange {
         server: &NodeClient,
         scope: &BindingScope,
         declared: &DeclaredBinding,
+        prune: bool,
     ) -> Result<Option<Self>, Failure> {
         let DeclaredBinding { ref check, readiness, hide_failing } = *declared;
         let check = CheckDefinition { readiness, hide_failing, ..check.into() };
@@ -47,6 +93,7 @@ impl BindingChange {
         let unprobed = |request: &BindCheck| comparison_of(request, PlannedChecks::default(), Duration::ZERO);
         let mut current = compare(server, &unprobed(&request)).await.map_err(invalid)?;
         if current.exists && !current.stored {
+            request.check.protect_threshold = request.check.protect_threshold.or(prune.then_some(0.0));
             inherit_options(server, scope, &mut request.check).await.map_err(invalid)?;
             current = compare(server, &unprobed(&request)).await.map_err(invalid)?;
         }

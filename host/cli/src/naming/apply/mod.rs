@@ -13,11 +13,10 @@ use crate::output::{OutputArgs, count};
 use crate::plugin::warn_of_missing_checks;
 use crate::{Failure, Progress, exit, print_line, runtime, warn};
 use admission::{admit_bindings, admit_services};
-use bindings::BindingChange;
+use bindings::{BindingChange, DeclaredBindings, successor, warn_of_undeclared_bindings};
 use execution::{Execution, Outcome};
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster};
-use muster_base::clock::Clock;
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::service::KEY_KEEP;
@@ -42,10 +41,11 @@ pub(crate) struct ApplyArgs {
     /// 20 s for each
     #[arg(long, requires = "dry_run")]
     exit_code: bool,
-    /// Remove the persistent instances, checks and metadata of the declared services that the file omits
+    /// Remove what the file omits of the declared services and bindings: persistent instances, checks,
+    /// metadata and thresholds
     #[arg(long)]
     prune: bool,
-    /// Save the checks even if one fails most healthy instances of a service
+    /// Save the checks even if one fails most healthy instances of a service, or changes their roles
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -97,11 +97,11 @@ async fn apply(
     drop(progress);
     let mut binding_changes = Vec::new();
     for (scope, check) in bindings {
-        binding_changes.extend(BindingChange::plan(server, scope, check).await?);
+        binding_changes.extend(BindingChange::plan(server, scope, check, *prune).await?);
     }
     admit_services(&plans).await?;
     admit_bindings(&binding_changes)?;
-    let all_pass = try_checks(arguments, &plans, &binding_changes).await?;
+    let all_pass = try_checks(arguments, &plans, bindings, &binding_changes).await?;
 
     let execution = Execution { dry_run: *dry_run, prune: *prune, is_text: output.is_table() };
     let Outcome { reports, applied, failure } = execution.run(server, &plans, &binding_changes).await;
@@ -128,6 +128,9 @@ async fn apply(
         ));
     }
     plans.iter().for_each(warn_of_unused_checks);
+    if *prune {
+        warn_of_undeclared_bindings(server, services, bindings).await;
+    }
     Ok(if arguments.exit_code && (may_lack_plugin || !all_pass) { exit::FAILED } else { exit::OK })
 }
 
@@ -135,19 +138,18 @@ async fn apply(
 async fn try_checks(
     arguments: &ApplyArgs,
     plans: &[ServicePlan<'_>],
+    declared: &DeclaredBindings,
     bindings: &[BindingChange],
 ) -> Result<bool, Failure> {
-    let clock = Clock::system();
-    let start = clock.now();
-    let time_limit = || match arguments.exit_code {
-        true => Duration::from_millis(MAX_COMPARISON_MILLIS),
-        false => BRIEF_COMPARISON.saturating_sub(Duration::from_millis(clock.now().since(start).0)),
-    };
+    let longest = Duration::from_millis(MAX_COMPARISON_MILLIS);
+    let time_limit = if arguments.exit_code { longest } else { BRIEF_COMPARISON };
     let mut all_pass = true;
     let is_forced = arguments.force || arguments.dry_run;
     let planned = planned_checks(plans, bindings);
     for binding in bindings {
-        all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit(), is_forced).await?;
+        // The node abandons the probes that outlast the limit, and a refusal must count their timeouts.
+        let time_limit = if is_forced { time_limit } else { longest };
+        all_pass &= binding.passes_or_warn(&arguments.server, &planned, time_limit, is_forced).await?;
     }
     let _progress = Progress::start("Trying the checks");
     for ServicePlan { client, current, changes, .. } in plans {
@@ -159,11 +161,16 @@ async fn try_checks(
                 Request::ReplaceCheck { cluster, check } => {
                     warn_of_lost_roles(client, state, cluster, Some(&check.checker.kind));
                     all_pass &=
-                        dry_run::passes_or_warn(client, state, (cluster, check), time_limit(), is_forced)
+                        dry_run::passes_or_warn(client, state, (cluster, check), time_limit, is_forced)
                             .await?;
                 }
                 Request::RemoveCheck { cluster } => {
                     warn_of_lost_roles(client, state, cluster, None);
+                    if let Some(check) = successor(declared, (&client.key, cluster), state.ephemeral) {
+                        all_pass &=
+                            dry_run::passes_or_warn(client, state, (cluster, check), time_limit, is_forced)
+                                .await?;
+                    }
                 }
                 Request::SaveService { state: after, .. } => warn_of_lost_primary(client, state, after),
                 _ => {}
