@@ -54,7 +54,11 @@ pub(crate) fn verdict(
         _ if !follows_replication => verdict,
         _ if is_in_cluster => verdict.fact("topology", "multi-primary"),
         // The id names a history, which replicas share with their primary.
-        (Some("primary"), Some(history)) => verdict.fact("id", history),
+        (Some("primary"), Some(history)) => match info.field("master_replid2") {
+            // The history before the promotion, or zeros.
+            Some(earlier) => verdict.fact("origin", earlier).fact("id", history),
+            None => verdict.fact("id", history),
+        },
         (Some(_), Some(history)) if info.is_linked() => verdict.fact("source", history),
         _ => verdict,
     })

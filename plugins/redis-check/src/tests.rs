@@ -52,6 +52,8 @@ fn history_is_the_id_of_a_primary_and_the_source_of_a_linked_replica() {
     assert_eq!(last_fact(&follow, with_history("role:slave\r\nmaster_link_status:up")), "source=a1");
     assert_eq!(last_fact(&follow, with_history("role:slave\r\nmaster_link_status:down")), "link=down");
     assert_eq!(last_fact(&[], with_history("role:master")), "role=primary");
+    let promoted = check(&follow, &server(with_history("role:master\r\nmaster_replid2:a0")));
+    assert!(promoted.facts.contains(&("origin".into(), "a0".into())), "{promoted:?}");
     let cluster = ["role:master\r\nmaster_replid:a1", "cluster_enabled:1", "cluster_state:ok"].map(text);
     assert_eq!(last_fact(&follow, format!("+PONG\r\n{}", cluster.concat())), "topology=multi-primary");
 }

@@ -178,7 +178,7 @@ impl PrimaryRecord {
     /// Returns whether a server keeps its readers although it lags, because it has no primary to follow.
     pub fn excuses_lag(&self, server: &str) -> bool {
         self.has_ids
-            && self.recorded().is_some_and(|recorded| !recorded.can_take_writes())
+            && self.recorded().is_some_and(|recorded| !recorded.works_as_primary())
             && self.servers.get(server).is_some_and(|known| known.is_reader && known.observation.is_passing)
     }
 
@@ -216,6 +216,7 @@ impl PrimaryRecord {
         if self.revision_of(server) != report.revision {
             return;
         }
+        let repeats_probes = self.forget_unknown_servers(report);
         match &report.observation {
             Some(observation) => self.observe(server, observation.clone(), false),
             None if report.is_unchecked => {
@@ -228,7 +229,7 @@ impl PrimaryRecord {
         if report.has_waited {
             self.end_wait(server);
         }
-        self.awaits_probes = report.awaits_others && self.servers.len() < MAX_SERVERS;
+        self.awaits_probes = (report.awaits_others || repeats_probes) && self.servers.len() < MAX_SERVERS;
         self.settle(at, report.is_declared);
         self.review_readers(server, report.is_confirmed);
     }
@@ -236,10 +237,11 @@ impl PrimaryRecord {
     /// Records the server that an operator has chosen. No earlier promotion counts after that.
     ///
     /// # Errors
-    /// Fails unless the server accepts writes and streams from no other, because writers would have none.
+    /// Fails unless the server accepts writes and has no channel to another server of the service. Once that
+    /// streams again, the writers would return to its source.
     pub fn choose(&mut self, server: &str, at: Millis) -> Result<(), NotWritable> {
-        let ServerRecord { observation, upstream, .. } = self.servers.get(server).ok_or(NotWritable)?;
-        if observation.role != Some(Role::Primary) || (observation.has_channel && upstream.is_some()) {
+        let ServerRecord { observation, last_upstream, .. } = self.servers.get(server).ok_or(NotWritable)?;
+        if observation.role != Some(Role::Primary) || (observation.has_channel && last_upstream.is_some()) {
             return Err(NotWritable);
         }
         self.is_dormant = false;
@@ -248,6 +250,21 @@ impl PrimaryRecord {
         }
         self.exclude(|known| known.standing == Standing::Promoted);
         Ok(())
+    }
+
+    /// Makes an empty record wait again for the servers without a verdict, if `report` has the first one of
+    /// another. Their checks may have been prevented by the same cause. Returns whether there are any.
+    fn forget_unknown_servers(&mut self, report: &RoleReport) -> bool {
+        let unknown = ServerObservation::unknown();
+        let is_unknown =
+            |one: &ServerRecord| one.standing == Standing::Outsider && one.observation == unknown;
+        let is_first_verdict = self.servers.get(&report.server).is_none_or(is_unknown)
+            && report.observation.as_ref().is_some_and(|new| *new != unknown);
+        let count = self.servers.len();
+        if is_first_verdict && self.primary.is_none() {
+            self.servers.retain(|server, known| *server == report.server || !is_unknown(known));
+        }
+        self.servers.len() < count
     }
 
     fn is_recorded(&self, server: &str) -> bool {

@@ -25,7 +25,7 @@ impl PrimaryRecord {
         // Only a readers' check passes a replica. That service need not contain the primary.
         if self
             .recorded()
-            .is_some_and(|one| is_replica(one) && one.observation.is_passing && one.streams_from_outside())
+            .is_some_and(|one| is_replica(one) && one.observation.is_passing && self.has_left(one))
         {
             self.primary = None;
             self.exclude(|_| true);
@@ -40,6 +40,15 @@ impl PrimaryRecord {
             self.hand_over(&successor, at);
         }
         self.awaits_probes &= self.primary.is_none();
+    }
+
+    /// Returns whether a server streams from outside the service. Until the readers do too, its source may be
+    /// one of them whose promotion has yet to be reported.
+    fn has_left(&self, known: &ServerRecord) -> bool {
+        let may_be_source = |one: &ServerRecord| {
+            one.is_reader && one.upstream.is_none() && one.observation.source != known.observation.source
+        };
+        known.streams_from_outside() && !self.servers.values().any(may_be_source)
     }
 
     /// Ends the dormancy, if the service has a replica or declares a single primary. Returns whether it has.
@@ -67,6 +76,7 @@ impl PrimaryRecord {
         for (server, known) in &mut self.servers {
             let source = known.observation.source.as_ref();
             known.upstream = source.and_then(|id| by_id.get(id)?.clone()).filter(|other| other != server);
+            known.last_source = source.cloned().or(known.last_source.take());
             known.has_outside_source = source.map_or(known.has_outside_source, |id| !by_id.contains_key(id));
             if known.upstream.is_some() && known.upstream != known.last_upstream {
                 let had_upstream =
@@ -148,7 +158,7 @@ impl PrimaryRecord {
     }
 
     fn has_working_primary(&self) -> bool {
-        self.recorded().is_some_and(|one| one.can_take_writes() && !one.observation.is_stale)
+        self.recorded().is_some_and(|one| one.works_as_primary() && !one.observation.is_stale)
     }
 
     /// Takes the readers from the followers without a link, once a later probe finds the primary working.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Not;
 
 /// The facts that a [`ServerObservation`] takes from a verdict, besides the role.
-pub(crate) const REPLICATION_FACTS: [&str; 5] = ["id", "source", "link", "channel", "topology"];
+pub(crate) const REPLICATION_FACTS: [&str; 6] = ["id", "source", "origin", "link", "channel", "topology"];
 
 /// The relation of a server to the recorded one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -43,6 +43,12 @@ pub struct ServerObservation {
     /// The `id` of the server from which it streams.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// Of a primary: how the `source` began from which it streamed, if it has ever been a replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
+    /// Whether it is a primary that fails only because the check asks for replicas.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub is_unwanted: bool,
     /// Whether it receives and applies the writes of a source, even if its check cannot see which.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_link: Option<bool>,
@@ -58,7 +64,7 @@ impl ServerObservation {
     /// Reads a conclusive verdict.
     pub(crate) fn of(verdict: &Verdict, is_passing: bool) -> Self {
         let Some(role) = Role::of(verdict) else { return Self { is_passing, ..Self::default() } };
-        let [id, source, link, channel, topology] =
+        let [id, source, origin, link, channel, topology] =
             REPLICATION_FACTS.map(|name| facts::value(&verdict.facts, name).filter(|text| !text.is_empty()));
         let has_channel = channel == Some("true");
         Self {
@@ -68,10 +74,17 @@ impl ServerObservation {
             is_stale: false,
             id: id.map(str::to_owned),
             source: source.map(str::to_owned),
+            origin: origin.map(str::to_owned),
+            is_unwanted: role == Role::Primary && verdict.code.ends_with(".role"),
             has_link: link.map(|link| link == "up"),
             has_channel,
             is_peer: topology == Some("multi-primary"),
         }
+    }
+
+    /// Returns the state of a server whose check has yet to give a verdict.
+    pub(crate) fn unknown() -> Self {
+        Self { is_stale: true, ..Self::default() }
     }
 
     /// Returns whether it is known not to respond.
@@ -96,6 +109,9 @@ pub struct ServerRecord {
     pub upstream: Option<String>,
     /// The latest `upstream` that it has had.
     pub(super) last_upstream: Option<String>,
+    /// The latest `source` that it has reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_source: Option<String>,
     /// Whether its latest source, also one that it has lost, is no server of the service.
     pub(super) has_outside_source: bool,
     /// Whether it has left its source as a follower, within the [window](super::PROMOTION_WINDOW).
@@ -117,6 +133,7 @@ impl ServerRecord {
             observation,
             upstream: None,
             last_upstream: None,
+            last_source: None,
             has_outside_source: false,
             has_changed_over: false,
             is_reader: false,
@@ -142,6 +159,11 @@ impl ServerRecord {
         self.observation.is_passing && self.role() != Some(Role::Replica)
     }
 
+    /// Returns whether it takes writes, although perhaps not those of this service's clients.
+    pub(super) fn works_as_primary(&self) -> bool {
+        self.can_take_writes() || self.observation.is_unwanted
+    }
+
     /// Returns whether it gets writers while it can take them.
     pub const fn is_admitted(&self) -> bool {
         matches!(self.standing, Standing::Recorded | Standing::Inherited)
@@ -153,13 +175,15 @@ impl ServerRecord {
     }
 
     /// Returns whether `next` shows a follower that may have other data, such as one that was reinstalled:
-    /// it has a new id, or returns writable from an outage that the primary did not share.
+    /// it has a new id or another origin, or returns writable from an outage that the primary did not share.
     pub(super) fn is_replaced_in(&self, next: &ServerObservation) -> bool {
         let has_new_id =
             self.observation.id.as_ref().zip(next.id.as_ref()).is_some_and(|(old, new)| old != new);
         let was_absent = self.observation.is_down() && !self.is_reader;
         let is_detached = next.role == Some(Role::Primary) && !next.has_channel;
-        self.standing == Standing::Follower && (has_new_id || (was_absent && is_detached))
+        let lineage = self.last_source.as_ref().zip(next.origin.as_ref());
+        let has_other_origin = lineage.is_some_and(|(source, origin)| !source.starts_with(origin));
+        self.standing == Standing::Follower && (has_new_id || has_other_origin || (was_absent && is_detached))
     }
 
     /// Returns whether the record may move to it.

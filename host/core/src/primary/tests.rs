@@ -92,19 +92,6 @@ fn a_cluster_of_peers_implies_no_record() {
 }
 
 #[test]
-fn an_operator_may_choose_a_server_with_a_stopped_channel() {
-    let mut record = pair();
-    let with_channel = ServerObservation { has_channel: true, ..writable("2") };
-    see(&mut record, "b", ServerObservation { source: Some("1".into()), ..with_channel.clone() });
-    assert_eq!(record.choose("b", Millis(3)), Err(NotWritable));
-    see(&mut record, "a", down());
-    see(&mut record, "b", with_channel);
-    assert_eq!(primary(&record), Some("a"));
-    record.choose("b", Millis(3)).unwrap();
-    assert!(record.admits("b") && record.servers()["b"].can_take_writes());
-}
-
-#[test]
 fn both_forms_of_a_record_are_read_back() {
     for stored in [StoredRecord::V1(v1::PrimaryRecord::default()), StoredRecord::V2(pair())] {
         let text = serde_json::to_string(&stored).unwrap();
@@ -117,4 +104,37 @@ fn the_number_of_servers_is_limited() {
     let mut record = pair();
     (0..MAX_SERVERS).for_each(|number| see(&mut record, &number.to_string(), down()));
     assert_eq!(record.servers().len(), MAX_SERVERS);
+}
+
+#[test]
+fn a_switchover_ends_no_record_if_the_former_primary_is_reported_first() {
+    let streaming = |source: &str| ServerObservation { id: None, ..replica("", Some(source)) };
+    let mut record = PrimaryRecord::new(Millis(1), true, Vec::new());
+    see(&mut record, "a", writable("1"));
+    see(&mut record, "b", streaming("1"));
+    see(&mut record, "a", streaming("2"));
+    assert_eq!(primary(&record), Some("a"));
+    see(&mut record, "b", writable("2"));
+    assert_eq!((primary(&record), record.servers()["a"].standing), (Some("b"), Standing::Follower));
+}
+
+#[test]
+fn a_primary_that_a_check_for_replicas_rejects_still_works() {
+    let unwanted = |id| ServerObservation { is_passing: false, is_unwanted: true, ..writable(id) };
+    let mut record = pair();
+    see(&mut record, "a", unwanted("1"));
+    assert!(!record.excuses_lag("b"));
+    see(&mut record, "b", unwanted("2"));
+    assert_eq!(primary(&record), Some("a"));
+}
+
+#[test]
+fn a_server_whose_channel_only_waits_for_the_primary_cannot_be_chosen() {
+    let mut record = pair();
+    see(&mut record, "a", down());
+    see(&mut record, "b", ServerObservation { has_channel: true, ..writable("2") });
+    assert_eq!(primary(&record), Some("a"));
+    assert_eq!(record.choose("b", Millis(3)), Err(NotWritable));
+    see(&mut record, "b", writable("2"));
+    assert_eq!(record.choose("b", Millis(3)), Ok(()));
 }

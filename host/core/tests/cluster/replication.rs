@@ -410,6 +410,37 @@ fn a_stray_server_does_not_take_an_empty_record_when_the_primary_stops() {
 }
 
 #[test]
+fn a_replica_that_returns_empty_during_an_outage_is_not_promoted() {
+    for_each_check(ALL_IDS, |world| {
+        world.crash_server(A);
+        world.set_server(B, Stopped);
+        world.wait(A_WHILE);
+        world.reinstall_server(B, Writable);
+        assert_next(world, A_WHILE, &[&[A], NOTHING], &[C]);
+        world.detach(C);
+        assert_next(world, 3_000, &[NOTHING, &[C]], &[C]);
+    });
+}
+
+#[test]
+fn the_first_verdict_after_a_time_without_any_takes_no_empty_record() {
+    for (ids, stray) in ALL_IDS.iter().flat_map(|ids| [(*ids, C), (*ids, NEW)]) {
+        let mut world = World::new(0, CALM);
+        world.prepare_replication(ids, false);
+        world.declare_single_primary(true);
+        world.wait(A_WHILE);
+        world.repoint(B, A);
+        [A, B, stray].into_iter().for_each(|port| world.add_server(port, Locked));
+        world.wait(A_WHILE);
+        for (port, state) in [(A, Writable), (B, ReadOnly), (stray, Writable)] {
+            world.set_server(port, state);
+        }
+        assert_next(&mut world, MINUTE, &[NOTHING], NOTHING);
+        assert_eq!(world.conflicts(), 2);
+    }
+}
+
+#[test]
 fn a_wrong_password_changes_no_list() {
     for_each_check(ALL_IDS, |world| {
         [A, B, C].into_iter().for_each(|port| world.set_server(port, Locked));

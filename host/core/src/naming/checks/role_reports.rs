@@ -162,8 +162,7 @@ impl HealthChecks {
         let (_, verdict) = probe.state.last.as_ref()?;
         let state = probe.facts.as_mut()?;
         // A first probe without a result is reported too, because an empty record waits for all servers.
-        let unknown = ServerObservation { is_stale: true, ..ServerObservation::default() };
-        let before = known.map_or(unknown, |known| known.observation.clone());
+        let before = known.map_or_else(ServerObservation::unknown, |known| known.observation.clone());
         if verdict.outcome == Outcome::Inconclusive {
             let is_stale = before.is_stale || (state.inconclusive >= check.profile.fall && !before.is_down());
             return Some((ServerObservation { is_stale, ..before }, false));

@@ -112,8 +112,14 @@ impl ServiceSnapshot {
                 && record.rivals().next().is_none()
                 && record.servers().values().any(is_reader)
         };
-        self.declares_single_primary()
-            || self.primary_record().is_some_and(|record| !record.is_dormant() && !has_only_replicas(record))
+        let wants_none = |record: &PrimaryRecord| {
+            record.recorded().is_some_and(|one| one.observation.is_unwanted)
+                && record.rivals().next().is_none()
+        };
+        let record = self.primary_record();
+        !record.is_some_and(wants_none)
+            && (self.declares_single_primary()
+                || record.is_some_and(|record| !record.is_dormant() && !has_only_replicas(record)))
     }
 
     /// Returns the enabled instances that accept writes, and are not the recorded primary.

@@ -26,6 +26,8 @@ pub(crate) enum Ids {
 pub(super) struct Data {
     id: u16,
     timeline: u64,
+    /// The timeline before its last promotion.
+    origin: u64,
     history: Vec<u64>,
     source: Option<u16>,
     is_paused: bool,
@@ -99,7 +101,7 @@ impl World {
         replication.write(port);
         let timeline = 100 + replication.writes;
         let data = replication.data(port);
-        (data.source, data.timeline) = (None, timeline);
+        (data.source, data.origin, data.timeline) = (None, data.timeline, timeline);
         self.set_server(port, Server::Writable);
     }
 
@@ -139,12 +141,14 @@ impl World {
     pub(super) fn replication_facts(&self, port: u16, is_writable: bool) -> Vec<(&'static str, String)> {
         let Replication { ids, data, .. } = &self.databases.replication;
         let Some(own) = data.get(&port).filter(|_| *ids != Ids::None) else { return Vec::new() };
-        let id = |one: &Data| if *ids == Ids::OfServers { one.id.into() } else { one.timeline }.to_string();
+        let name = |number: u64| format!("{number}/");
+        let id = |one: &Data| name(if *ids == Ids::OfServers { one.id.into() } else { one.timeline });
         let source = self.stream_of(port).and_then(|source| data.get(&source));
         let has_channel = is_writable && own.source.is_some() && !self.databases.has_two_masters;
         let facts = [
             ("id", (is_writable || *ids == Ids::OfServers).then(|| id(own))),
             ("source", source.map(id)),
+            ("origin", (is_writable && *ids == Ids::OfHistories).then(|| name(own.origin))),
             (
                 "link",
                 own.source.map(|_| if source.is_some() && !own.is_stuck { "up" } else { "down" }.into()),

@@ -39,7 +39,7 @@ async fn choose(call: &Call<'_>) -> HttpResult {
         ChoosePrimaryOutcome::Missing => Err(no_record()),
         ChoosePrimaryOutcome::Conflict => Err(ApiError::illegal(format!(
             "cannot record {} as the primary: it is disabled, is a replica, or its check has not seen it \
-             accept writes. Promote and enable it first",
+             accept writes. Promote and enable it first; on MySQL, that includes RESET REPLICA ALL",
             format_address(&chosen.ip, chosen.port)
         ))),
     }
