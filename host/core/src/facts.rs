@@ -22,6 +22,12 @@ pub const KEY_REJECTED_ROLE: &str = "muster.rejected-role";
 pub const LIKELY_MISTAKE: &str = "likely-mistake";
 /// Name of the fact that tells a primary from its replicas.
 pub const ROLE: &str = "role";
+
+/// Returns the role that a verdict with these facts would give an instance instead of its `published` one.
+pub fn changed_role<'a>(published: &str, fact: impl Fn(&str) -> Option<&'a str>) -> Option<&'a str> {
+    // The node decides on the role of a writable server that is set up to replicate.
+    fact(ROLE).filter(|new| *new != published && fact("channel").is_none())
+}
 /// Metadata key of the fact `role`.
 pub const KEY_ROLE: &str = "muster.fact.role";
 /// The role of the instance that accepts writes.

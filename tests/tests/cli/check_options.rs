@@ -171,6 +171,9 @@ fn binding_again_keeps_the_threshold_and_names_the_options_that_it_drops() {
         exits(&node, 0, command);
         prints(&node, 0, "check list", "TCP - - check bind\n");
     }
+    exits(&node, 0, "service update web --protect-threshold 0.5");
+    write(&node, "[[binding]]\ntype = 'TCP'\n[[service]]\nname = 'web'\nephemeral = true");
+    prints(&node, 0, "apply services.toml --prune", "protect-threshold");
     exits(&node, 0, "check bind HTTP --service web");
     prints(&node, 0, "apply services.toml --prune", "`muster check unbind -n public --service web`");
 }
@@ -199,13 +202,19 @@ fn a_check_that_only_a_minority_passes_must_be_forced() {
 
 #[test]
 fn a_check_that_changes_a_role_must_be_forced() {
+    for command in ["service check web", "check bind"] {
+        swap_roles(command);
+    }
+}
+
+fn swap_roles(command: &str) {
     let node = Node::with(quick());
     let _servers = [200, 202].map(|status| provider(&node, "DEFAULT", status));
     exits(&node, 0, "service update web --facts role");
     let check = |code, primary: u16, flags: &str| {
         let role = format!(r#"if http_get("/").status == {primary} {{ "primary" }} else {{ "replica" }}"#);
         write(&node, &format!(r#"fact("role", {role}); passed()"#));
-        exits(&node, code, &format!("service check web SCRIPT --script services.toml{flags}"));
+        exits(&node, code, &format!("{command} SCRIPT --script services.toml{flags}"));
     };
     check(0, 200, "");
     eventually(DEADLINE, || {

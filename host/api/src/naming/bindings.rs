@@ -147,6 +147,9 @@ types! {
         pub passing: usize,
         /// Those that clients get as healthy, and that would fail.
         pub failing: usize,
+        /// Those that clients get as healthy, and that would have another role.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub changing_role: usize,
         /// Those that are unhealthy, and would become healthy.
         pub recovering: usize,
         /// Those whose probe gave no verdict.
@@ -167,6 +170,9 @@ impl BindingComparison {
     /// Returns why the binding has to be forced, if it does.
     pub fn objection(&self) -> Option<String> {
         let covered = self.total(|service| service.covered);
+        if let count @ 1.. = self.total(|service| service.changing_role) {
+            return Some(format!("{count} of {covered} instances would change their role"));
+        }
         match (self.total(|service| service.failing), self.total(|service| service.not_probed)) {
             (0, 0) => None,
             (0, count) => Some(format!("{count} of {covered} instances could not be probed in time")),

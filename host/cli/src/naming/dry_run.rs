@@ -6,7 +6,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::naming::{InstanceHealth, InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
-use muster_core::facts::{KEY_ROLE, LIKELY_MISTAKE, ROLE};
+use muster_core::facts::{KEY_ROLE, LIKELY_MISTAKE, ROLE, changed_role};
 use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
@@ -41,7 +41,7 @@ const CONCURRENCY: usize = 16;
 /// Time for which a command starts probes with a check that it is about to save.
 pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
 
-const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
+pub(super) const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
 
 /// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
 pub(super) fn without_copies<'a>(
@@ -81,17 +81,16 @@ pub(super) fn refuse_majority(subject: &str, failing: usize, passing: usize) -> 
 
 /// Returns the role of an instance, if a verdict would give it another one, or pass it without any.
 fn lost_role<'a>(instance: &'a InstanceState, result: &CheckTestResult) -> Option<&'a String> {
-    // The node decides on the role of a writable server that is set up to replicate.
-    let has_channel = result.facts.contains_key("channel");
-    let differs = |role: &&String| result.facts.get(ROLE).map_or_else(|| is_pass(result), |new| new != *role);
-    instance.values.metadata.get(KEY_ROLE).filter(|role| !has_channel && differs(role))
+    let fact = |name: &str| result.facts.get(name).map(String::as_str);
+    let is_dropped = is_pass(result) && fact(ROLE).is_none();
+    instance.values.metadata.get(KEY_ROLE).filter(|role| is_dropped || changed_role(role, fact).is_some())
 }
 
-/// Probes the healthy instances with `check`, and warns unless all pass in their present roles. Returns whether
-/// they do. It starts probes for `time_limit`, and lets them end, so that timeouts count too.
+/// Probes the healthy instances with `check`, and warns unless all pass in their present roles. Returns
+/// whether they do. It starts probes for `time_limit`, and lets them end, so that timeouts count too.
 ///
-/// Fails if the check's account is too weak for it. Unless it `is_forced`, also fails if most instances do, or
-/// if one would change its role.
+/// Fails if the check's account is too weak for it. Unless it `is_forced`, also fails if most instances do,
+/// or if one would change its role.
 pub(super) async fn passes_or_warn(
     client: &ServiceClient<'_>,
     state: &ServiceContents,

@@ -3,7 +3,7 @@
 use super::plan::Action;
 use crate::naming::check_text::scope_arguments;
 use crate::naming::comparison::{changes, warn_of_gaps};
-use crate::naming::dry_run::refuse_majority;
+use crate::naming::dry_run::{REFUSAL, refuse_majority};
 use crate::naming::replaced_binding::inherit_options;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
@@ -103,7 +103,7 @@ impl BindingChange {
 
     /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass.
     /// Returns whether they do. It skips those for which another `planned` check takes precedence.
-    /// Unless it `is_forced`, fails if most instances of a service do.
+    /// Unless it `is_forced`, fails if most instances of a service do, or one changes its role.
     pub(super) async fn passes_or_warn(
         &self,
         server: &NodeClient,
@@ -132,6 +132,9 @@ impl BindingChange {
         }
         for service in comparison.services.iter().filter(|_| !is_forced) {
             let subject = format!("in service {}, binding {scope}", service.service_name);
+            if service.changing_role > 0 {
+                return Err(Failure::failed(format!("{subject} changes the roles. {REFUSAL}")));
+            }
             refuse_majority(&subject, service.failing, service.passing)?;
         }
         Ok(!lacks_verdicts && objection.is_none())

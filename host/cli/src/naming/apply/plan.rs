@@ -116,8 +116,9 @@ pub(super) fn plan(
 }
 
 fn service(declared: &DeclaredService, state: &ServiceContents, exists: bool, prune: bool) -> Option<Change> {
+    let threshold = declared.protect_threshold.or(prune.then_some(0.0));
     // The node stores the threshold with single precision.
-    let threshold = declared.protect_threshold.filter(|new| *new as f32 != state.protect_threshold as f32);
+    let threshold = threshold.filter(|new| *new as f32 != state.protect_threshold as f32);
     let desired = ServiceContents {
         ephemeral: state.ephemeral,
         protect_threshold: threshold.unwrap_or(state.protect_threshold),

@@ -2,6 +2,7 @@
 
 use crate::check_binding::BindingScope;
 use crate::cluster::message::ProviderLocation;
+use crate::facts::KEY_ROLE;
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -19,6 +20,8 @@ pub struct CoveredInstance {
     pub is_served: bool,
     /// Whether passing the check would make it healthy.
     pub can_recover: bool,
+    /// Its published role.
+    pub role: Option<String>,
     /// The parameters that its check would have.
     pub profile: CheckProfile,
 }
@@ -62,12 +65,14 @@ impl Naming {
                 continue;
             }
             let profile = || self.checks.profile(key, &instance.cluster, &check).0;
-            let is_healthy = self.as_listed(key, instance).healthy;
+            let listed = self.as_listed(key, instance);
+            let is_healthy = listed.healthy;
             let substitute = entry.snapshot.as_ref().and_then(|list| list.substitute(instance));
             coverage.covered.push(CoveredInstance {
                 instance: instance.clone(),
                 is_served: substitute.map_or(is_healthy, |shown| shown.healthy),
                 can_recover: !is_healthy && (instance.healthy || !instance.ephemeral),
+                role: listed.metadata.get(KEY_ROLE).map(str::to_owned),
                 profile: *profiles.entry(&instance.cluster).or_insert_with(profile),
             });
             coverage.check = Some(check);

@@ -11,7 +11,7 @@ use muster_api::naming::{
 };
 use muster_core::ServiceKey;
 use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
-use muster_core::facts::LIKELY_MISTAKE;
+use muster_core::facts::{LIKELY_MISTAKE, changed_role};
 use muster_core::health::CheckRules;
 use muster_core::named_check::SelectedCheck;
 use muster_core::naming::{CoveredInstance, ProbeReport};
@@ -222,6 +222,10 @@ fn count(service: &mut ComparedService, check: &SelectedCheck, covered: &Covered
         }
     };
     service.not_probed -= 1;
+    let fact =
+        |name: &str| verdict.facts.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
+    let new_role = covered.role.as_deref().and_then(|role| changed_role(role, fact));
+    service.changing_role += usize::from(covered.is_served && new_role.is_some());
     match verdict.outcome {
         Outcome::Passed | Outcome::Warning => {
             service.passing += 1;
