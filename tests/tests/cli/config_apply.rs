@@ -351,14 +351,20 @@ fn the_status_warns_while_the_file_of_a_key_in_use_is_overwritten() {
     write_key("a");
     let config = Config::new().set("secrets", "key", &format!("{{ file = {file:?} }}"));
     let node = Node::with(config.set("config.encryption", "keys", "['secret:key']"));
-    publish(&node.http(), "G/cipher-db", "x", "");
-    for (letter, warns) in [("b", true), ("a", false)] {
-        write_key(letter);
+    let wait_for_status = |warns| {
         eventually(DEADLINE, || {
             let (status, output) = muster_tests::cli::muster_at(&node, &["status"]);
             ensure(status == Some(0) && output.contains("Do not restart") == warns, || output)
         });
-    }
+    };
+    write_key("b");
+    wait_for_status(true);
+    publish(&node.http(), "G/cipher-db", "x", "");
+    node.signal("HUP");
+    eventually(DEADLINE, || ensure(node.log().contains("the reload is incomplete"), || node.log()));
+    wait_for_status(true);
+    write_key("a");
+    wait_for_status(false);
 }
 
 #[test]

@@ -36,8 +36,8 @@ enum ReloadError {
     #[error("{0}")]
     Expired(String),
     #[error(
-        "{0}.tls.certificate: unlike the previous certificate, it does not name {1}, the address of this node. \
-         Replace it, or restart the node if no client uses that address"
+        "{0}.tls.certificate: unlike the previous certificate, it does not name {1}, the address of this \
+         node. Replace it, or restart the node if no client uses that address"
     )]
     LacksAddress(&'static str, String),
     #[error(
@@ -169,6 +169,7 @@ impl SettingsReloader {
         }
         // The cause stays in the log: it may quote the file, which not every reader of the status may see.
         self.status.reload.set(failure.map(str::to_owned));
+        self.review_key_files();
         match failure {
             None if need_restart.is_empty() => tracing::info!("reloaded the settings and certificates"),
             None => tracing::info!("reloaded the settings and certificates that apply without a restart"),
@@ -196,14 +197,17 @@ impl SettingsReloader {
         Ok(())
     }
 
-    /// Reports whether stored secrets need a key that its file no longer has. The next start would lose them.
-    pub(super) async fn review_key_files(&self) {
-        const KEY_OVERWRITTEN: &str = "the file of an encryption key has changed, and stored secrets need the \
-            previous key. Do not restart: put that key back, or first save them with `muster config export`";
-        let is_intact = match setup::keyring(&self.current.load(), &self.secrets) {
-            Ok(keyring) => self.configs.keys_lost_by(&keyring).await.is_ok_and(|lost| lost.is_empty()),
-            Err(_) => false,
-        };
+    /// Reports whether a key in use is no longer in its file. The next start would lose its secrets.
+    pub(super) fn review_key_files(&self) {
+        const KEY_OVERWRITTEN: &str = "the file of an encryption key has changed, and only this process has \
+            the previous key. Do not restart: put that key back, or reload, which is refused while secrets \
+            need it. If it is lost, run `muster config export -n NAMESPACE --secrets include FILE` for every \
+            namespace, restart, and import each file with --policy overwrite";
+        let in_use = self.configs.index().keyring().fingerprints();
+        let is_intact = setup::keyring(&self.current.load(), &self.secrets).is_ok_and(|keyring| {
+            let stored = keyring.fingerprints();
+            in_use.iter().all(|key| stored.contains(key))
+        });
         if !is_intact {
             tracing::error!("{KEY_OVERWRITTEN}");
             self.status.reload.set(Some(KEY_OVERWRITTEN.into()));

@@ -27,7 +27,7 @@ pub(super) fn watch(tasks: &Tasks, reloader: SettingsReloader) {
                         let settings = reloader.current.load_full();
                         log_change(&settings, &secret);
                         if is_encryption_key(&settings, &secret) {
-                            reloader.review_key_files().await;
+                            reloader.review_key_files();
                         }
                     }
                     Err(error) => {
