@@ -41,7 +41,7 @@ impl HealthArgs {
     async fn probe(&self) -> Result<(), Failure> {
         let endpoint = Endpoint::discover(self.config.as_deref()).map_err(Failure::failed)?;
         let address = endpoint.address;
-        let tls = endpoint.requires_tls.then(|| self.tls(&endpoint)).transpose()?;
+        let tls = endpoint.uses_tls().then(|| self.tls(&endpoint)).transpose()?;
         let scheme = if tls.is_some() { "https" } else { "http" };
         let probe = if self.live { "liveness" } else { "readiness" };
         let url = format!("{scheme}://{address}{}/v3/console/health/{probe}", endpoint.context_path);

@@ -80,9 +80,14 @@ impl Endpoint {
         Ok(Self::new(&settings, bound_address(&settings)?))
     }
 
+    /// Returns whether commands use TLS. They prefer it, because the status names the clients that do not.
+    pub const fn uses_tls(&self) -> bool {
+        self.requires_tls || self.certificate.is_some()
+    }
+
     /// Returns the URL in the form of `--server`.
     fn url(&self) -> String {
-        let scheme = if self.requires_tls { "https" } else { "http" };
+        let scheme = if self.uses_tls() { "https" } else { "http" };
         let path = Some(self.context_path.as_str()).filter(|path| !path.is_empty());
         format!("{scheme}://{}{}", self.address, path.unwrap_or(NO_CONTEXT_PATH))
     }
