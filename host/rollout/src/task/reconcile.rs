@@ -86,9 +86,7 @@ impl RolloutTask {
     /// Lets this node try again after an installation. The recorded lookup also does so periodically.
     fn expire_failures(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         let now = self.context.clock.now();
-        // Also after a switch to another lookup, which leaves nothing to prevent the takeover.
-        let is_provisional = identity.0 == PluginKind::MemberLookup
-            && self.store.get(identity).is_some_and(|entry| entry.is_provisional);
+        let is_provisional = self.is_provisional_lookup(identity);
         let plugin = self.plugin(identity);
         if plugin.installation != row.serial {
             plugin.installation = row.serial;
