@@ -47,9 +47,9 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "differs" => "it differs on Muster",
         "registered-here" => "it was registered on Muster, or imported by release 0.4.0 or older",
         "own-role" => {
-            "Muster has its own role of that name, or an approval rule names it. Rename the role on one side; \
-             or merge the two with --apply --on-conflict overwrite, which gives the holders of each the \
-             permissions of both. Assigning it by hand can merge them too"
+            "Muster has its own role of that name, or an approval rule names it. Rename the role on one \
+             side; or merge the two with --apply --on-conflict overwrite, which gives the holders of each \
+             the permissions of both. Assigning it by hand can merge them too"
         }
         "ambiguous" => {
             "the source has different contents under the namespaces '' and 'public', which are one on \

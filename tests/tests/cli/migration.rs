@@ -1,4 +1,5 @@
-//! Configurations, roles and the lease under `muster import --follow --two-way`. A second node or the mock stands for Nacos.
+//! Configurations, roles and the lease under `muster import --follow --two-way`. A second node or the mock
+//! stands for Nacos.
 
 use super::DEADLINE;
 use super::import::{count, import, import_json, start};

@@ -150,7 +150,8 @@ impl<'a> Plugin<'a> {
         })
     }
 
-    /// Waits until all nodes agree that the version is `paused`, `failed` or `active`, after probation or unused.
+    /// Waits until all nodes agree that the version is `paused`, `failed` or `active`, after probation or
+    /// unused.
     #[track_caller]
     fn outcome(&self, sha256: &Value) -> (String, Value) {
         let state = |status: &Value| {
@@ -591,8 +592,8 @@ fn status_fails_while_the_deployed_file_has_failed_its_rollout() {
     }
 }
 
-/// After a crash, the last entries of the log are applied again only once a leader has confirmed them. Until then the
-/// member's rows name the previous version, as they would after an operator's rollback.
+/// After a crash, the last entries of the log are applied again only once a leader has confirmed them. Until
+/// then the member's rows name the previous version, as they would after an operator's rollback.
 #[test]
 fn crash_after_an_activation_rolls_nothing_back() {
     let mut cluster = cluster("1h");

@@ -248,8 +248,8 @@ impl HealthHistory {
         adopted
     }
 
-    /// Takes the losses that other members recorded before this one started. Otherwise a rolling restart would
-    /// erase them. Those of an instance that this member has seen are left out.
+    /// Takes the losses that other members recorded before this one started. Otherwise a rolling restart
+    /// would erase them. Those of an instance that this member has seen are left out.
     pub fn adopt_losses(&mut self, mut losses: Vec<InstanceOutage>) {
         losses.sort_by_key(|loss| loss.since);
         for loss in losses {

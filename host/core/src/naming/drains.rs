@@ -107,7 +107,7 @@ impl Naming {
                 DrainPhase::Listed | DrainPhase::Unlisted => DrainPhase::Unlisted,
             };
             if drain.phase == DrainPhase::Ending {
-                tracing::info!(%service, instance = id, "drain ended, because the instance has left the list");
+                tracing::info!(%service, instance = id, "drain ended: the instance has left the list");
                 self.clean_up.add(service, id);
             }
         }

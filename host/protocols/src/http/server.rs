@@ -291,9 +291,9 @@ async fn negotiate(
     stop: CancellationToken,
 ) {
     let peer = context.peer;
-    let Some(terminator) = tls.get() else { return serve_requests(shared, stream, context, stop).await };
+    let Some(server) = tls.get() else { return serve_requests(shared, stream, context, stop).await };
     let opened = tokio::select! {
-        opened = tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, terminator.accept(stream, tls.clients())) => opened,
+        opened = tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, server.accept(stream, tls.clients())) => opened,
         () = stop.cancelled() => return,
     };
     match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {

@@ -25,8 +25,8 @@ pub struct SettingsReport {
     pub warnings: Vec<String>,
 }
 
-/// Validates settings that have no author to tell, and logs the warnings. A plugin in quarantine is not called,
-/// so that it prevents neither a start nor a reload; only its schema applies.
+/// Validates settings that have no author to tell, and logs the warnings. A plugin in quarantine is not
+/// called, so that it prevents neither a start nor a reload; only its schema applies.
 pub(crate) async fn validate(
     host: &HostInner,
     plugin: Arc<LoadedPlugin>,

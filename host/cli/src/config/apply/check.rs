@@ -55,7 +55,8 @@ async fn review(
 }
 
 /// Prints the node's findings, and fails if it would refuse a change. Returns whether it takes them all at
-/// once. Sorts the changes of rules first, because each content must meet the rules that it was checked against.
+/// once. Sorts the changes of rules first, because each content must meet the rules that it was checked
+/// against.
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
     let total = changes.len();
     let mut reviews = review(arguments, &[], changes).await?;

@@ -125,7 +125,8 @@ fn member_with_nothing_to_serve_withdraws_even_if_it_hears_no_other() {
     assert_eq!(history(|_| unlisted(false)), "0: starting unready");
 }
 
-/// Returns which members withdraw, given the secret of each (`None` if it is down) and whether it has had a quorum.
+/// Returns which members withdraw, given the secret of each (`None` if it is down) and whether it has had a
+/// quorum.
 fn withdrawals(members: &[(Option<u32>, bool)]) -> Vec<bool> {
     let observation = |(secret, was_current): (Option<u32>, bool)| {
         let has_quorum = members.iter().filter(|other| other.0 == secret).count() * 2 > members.len();

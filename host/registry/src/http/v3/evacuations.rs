@@ -65,7 +65,8 @@ async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Resu
     survey_scope(call, &scope).await
 }
 
-/// Returns this member's plan, with the members whose callers could not follow it. Each reads the sites itself.
+/// Returns this member's plan, with the members whose callers could not follow it. Each reads the sites
+/// itself.
 async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
     call.app.lists.ensure_all_current()?;
     let (own, others) = tokio::join!(

@@ -128,8 +128,8 @@ impl Fleet {
         }
     }
 
-    /// Starts the providers of the outage, and waits until they are listed. The returned future fails them all,
-    /// and kills them once no subscriber has any of them.
+    /// Starts the providers of the outage, and waits until they are listed. The returned future fails them
+    /// all, and kills them once no subscriber has any of them.
     pub(super) async fn prepare_outage(&self) -> anyhow::Result<impl Future<Output = anyhow::Result<()>>> {
         let processes = self.layout.applications().flat_map(|services| vec![services; APPLICATION_SIZE]);
         let mut providers = Vec::new();

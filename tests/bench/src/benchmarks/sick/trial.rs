@@ -209,7 +209,8 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Waits for `seconds` after a fault, and returns their end. The providers from before must be gone by then.
+    /// Waits for `seconds` after a fault, and returns their end. The providers from before must be gone by
+    /// then.
     async fn recover(&self, seconds: u64) -> anyhow::Result<Instant> {
         let former = self.fleet.used_addresses();
         let end = self.observe(seconds).await?.end;

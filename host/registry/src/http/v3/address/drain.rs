@@ -138,7 +138,8 @@ fn shortfall(instances: &[AddressInstance], may_read_all: bool) -> Option<String
         Some(format!("{copied} of {total} are copied from another registry: disable them there"))
     } else if !may_read_all {
         Some(format!(
-            "{total} are disabled, but services that you may not read may have more; pass a namespaceId that you may read as a whole"
+            "{total} are disabled, but services that you may not read may have more; pass a namespaceId \
+             that you may read as a whole"
         ))
     } else {
         (total == 0).then(|| "there is no instance at this address".into())
