@@ -280,6 +280,10 @@ impl PrimaryRecord {
             if observation.is_down() {
                 observation.id.clone_from(&known.observation.id);
             }
+            // It has returned as a replica. Redis then has a new history, although it has kept its data.
+            if known.observation.is_down() && observation.role == Some(Role::Replica) {
+                known.last_source = None;
+            }
             let is_replaced = self.has_ids && known.is_replaced_in(&observation);
             if (&known.observation, known.is_deregistered) != (&observation, is_deregistered) {
                 (known.observation, known.is_deregistered) = (observation, is_deregistered);

@@ -109,7 +109,7 @@ pub struct ServerRecord {
     pub upstream: Option<String>,
     /// The latest `upstream` that it has had.
     pub(super) last_upstream: Option<String>,
-    /// The latest `source` that it has reported.
+    /// The latest `source` that it has reported, unless it has been down and returned as a replica since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_source: Option<String>,
     /// Whether its latest source, also one that it has lost, is no server of the service.

@@ -138,3 +138,17 @@ fn a_server_whose_channel_only_waits_for_the_primary_cannot_be_chosen() {
     see(&mut record, "b", writable("2"));
     assert_eq!(record.choose("b", Millis(3)), Ok(()));
 }
+
+#[test]
+fn another_origin_counts_unless_the_server_has_returned_as_a_replica() {
+    for (returns_as_replica, expected) in [(false, "a"), (true, "b")] {
+        let mut record = pair();
+        see(&mut record, "a", down());
+        see(&mut record, "b", down());
+        if returns_as_replica {
+            see(&mut record, "b", replica("2", None));
+        }
+        see(&mut record, "b", ServerObservation { origin: Some("9".into()), ..writable("2") });
+        assert_eq!(primary(&record), Some(expected));
+    }
+}

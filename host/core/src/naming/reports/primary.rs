@@ -112,14 +112,13 @@ impl ServiceSnapshot {
                 && record.rivals().next().is_none()
                 && record.servers().values().any(is_reader)
         };
-        let wants_none = |record: &PrimaryRecord| {
-            record.recorded().is_some_and(|one| one.observation.is_unwanted)
-                && record.rivals().next().is_none()
-        };
-        let record = self.primary_record();
-        !record.is_some_and(wants_none)
-            && (self.declares_single_primary()
-                || record.is_some_and(|record| !record.is_dormant() && !has_only_replicas(record)))
+        self.declares_single_primary()
+            || self.primary_record().is_some_and(|record| !record.is_dormant() && !has_only_replicas(record))
+    }
+
+    /// Returns whether its recorded primary works, but gets no calls because the check asks for replicas.
+    fn has_unwanted_primary(&self) -> bool {
+        self.primary_record().and_then(PrimaryRecord::recorded).is_some_and(|one| one.observation.is_unwanted)
     }
 
     /// Returns the enabled instances that accept writes, and are not the recorded primary.
@@ -132,7 +131,7 @@ impl ServiceSnapshot {
     /// Returns the confirmed primaries, if the service has a single one. While another writable
     /// server is held back beside a listed primary, both count.
     pub fn primaries(&self) -> Option<Vec<&Listed>> {
-        self.expects_primary().then(|| {
+        (self.expects_primary() && !self.has_unwanted_primary()).then(|| {
             let mut listed: Vec<_> = self.instances.iter().filter(|one| one.is_primary()).collect();
             let mut held_back = self.rivals();
             held_back.retain(|one| !one.is_primary());
@@ -161,7 +160,7 @@ impl ServiceSnapshot {
             has_record: record.is_some(),
             recorded: recorded.map(|recorded| ServerAddress::from_id(&recorded.server)),
             since: recorded.map(|recorded| recorded.since.0),
-            is_working: self.instances.iter().any(Listed::is_primary),
+            is_working: self.has_unwanted_primary() || self.instances.iter().any(Listed::is_primary),
             lacks_roles: record.is_some_and(PrimaryRecord::lacks_roles)
                 && self.instances.iter().any(|one| one.enabled && one.healthy),
             rivals: self.rivals().into_iter().take(MAX_NAMED_RIVALS).map(rival).collect(),
