@@ -92,6 +92,10 @@ fn n306_member_added_to_cluster_conf_joins() {
     write_list(&first, std::slice::from_ref(&first_address));
     write_list(&second, &[first_address.clone(), second_address.clone()]);
     let one = Node::with(with_file(&one.set("cluster", "bootstrap-expect", "1"), &first));
+    eventually(ELECTION_TIMEOUT, || {
+        let reply = one.get("/nacos/v1/console/health/readiness");
+        ensure(reply.status == 200, || reply.body)
+    });
     let service = name("web");
     let lasting = "preserved.heart.beat.timeout%3D600000,preserved.ip.delete.timeout%3D600000";
     one.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port=1&metadata={lasting}"))
