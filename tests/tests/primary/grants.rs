@@ -5,7 +5,8 @@ use crate::databases::Database;
 use crate::drill::with_secret;
 use muster_tests::maria::MariaDb;
 use muster_tests::postgres::Postgres;
-use muster_tests::{Config, Node};
+use muster_tests::{Config, Node, eventually};
+use std::time::Duration;
 
 fn is_refused_until_granted<D: Database>(
     primary: &D,
@@ -20,7 +21,9 @@ fn is_refused_until_granted<D: Database>(
     prints(&node, &check, 1, &[grant, "Nothing was saved"])?;
     prints(&node, "service show db", 0, &["TCP"])?;
     repair();
-    prints(&node, &check, 0, &[])
+    // The check reuses its connection for 5 s, and in MariaDB a grant reaches only new ones.
+    eventually(Duration::from_secs(60), || prints(&node, &check, 0, &[]));
+    Ok(())
 }
 
 #[test]
