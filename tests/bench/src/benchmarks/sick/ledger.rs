@@ -1,4 +1,4 @@
-//! What the subscribers were told, and how long each change took to reach them.
+//! Records the subscribers' lists, and the delay until each change reaches them.
 
 use crate::cluster::MEMBERS;
 use crate::grpc::payload::Payload;
@@ -38,7 +38,7 @@ struct Host {
     healthy: bool,
 }
 
-/// What happens to a provider.
+/// The kind of change in a provider's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     Start,
