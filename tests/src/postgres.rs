@@ -48,11 +48,23 @@ impl Postgres {
     /// If it fails to start.
     #[track_caller]
     pub fn primary() -> Self {
+        Self::install(free_port())
+    }
+
+    /// Replaces this server by an empty primary at the same port.
+    #[track_caller]
+    pub fn reinstall(&mut self) {
+        self.kill();
+        *self = Self::install(self.port);
+    }
+
+    #[track_caller]
+    fn install(port: u16) -> Self {
         let directory = directory();
         let options = ["--no-sync", "--auth=trust", "--username=postgres", "--locale=C", "--encoding=UTF8"];
         run(server_command("initdb", directory.path()).args(options).args(["-D", "data"]), TIMEOUT);
         fs::write(directory.path().join("data/pg_hba.conf"), ACCESS_RULES).expect("written");
-        let server = Self::launch(directory);
+        let server = Self::launch(directory, port);
         server.query(&format!("create role {USER} login password '{PASSWORD}'"));
         server
     }
@@ -70,13 +82,12 @@ impl Postgres {
                 .args(["--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"]),
             TIMEOUT,
         );
-        let replica = Self::launch(directory);
+        let replica = Self::launch(directory, free_port());
         replica.wait_for("select status from pg_stat_wal_receiver", "streaming");
         replica
     }
 
-    fn launch(directory: TempDir) -> Self {
-        let port = free_port();
+    fn launch(directory: TempDir, port: u16) -> Self {
         let server = Self { process: start_server(directory.path(), port), directory, port };
         server.wait_for("select 1", "1");
         server

@@ -29,6 +29,8 @@ pub(crate) struct Status {
     replication: Option<Replication>,
     cluster: Option<ClusterProblem>,
     identity: Identity,
+    /// MySQL creates it with the data directory. MariaDB has none.
+    uuid: Option<String>,
 }
 
 impl Status {
@@ -47,7 +49,8 @@ impl Status {
         };
         let cluster = ClusterProblem::query(session, &variables)?;
         let identity = Identity::of(&variables, &channels, cluster);
-        Ok(Self { version, read_only, replication: channels.ok().flatten(), cluster, identity })
+        let uuid = variables.get("server_uuid").map(str::to_owned);
+        Ok(Self { version, read_only, replication: channels.ok().flatten(), cluster, identity, uuid })
     }
 
     pub(crate) fn verdict(self, options: &CheckOptions<'_>) -> Verdict {
@@ -95,10 +98,12 @@ impl Status {
             _ => self.role_verdict(options),
         };
         match &self.identity {
-            Identity::Id(id) => match self.replication.as_ref().and_then(|state| state.source.as_ref()) {
-                Some(source) => verdict.fact("id", id).fact("source", source),
-                None => verdict.fact("id", id),
-            },
+            Identity::Id(id) => {
+                let source = self.replication.as_ref().and_then(|state| state.source.as_ref());
+                let facts = [("id", Some(id)), ("source", source), ("installation", self.uuid.as_ref())];
+                let facts = facts.into_iter().filter_map(|(name, value)| Some((name, value?)));
+                facts.fold(verdict, |verdict, (name, value)| verdict.fact(name, value))
+            }
             Identity::Peer => verdict.fact("topology", "multi-primary"),
             Identity::MissingGrant if matches!(verdict.outcome, Outcome::Passed | Outcome::Warning) => {
                 let message = "the account cannot see whom the server replicates from; grant it REPLICATION \

@@ -40,9 +40,9 @@ fn add_id(session: &mut Session<impl Connection>, verdict: Verdict) -> Result<Ve
     let [id, sees_sources, has_replicas] = &row[..] else { return Err(UNEXPECTED_ROW) };
     // Beside an id, replicas that name no source would count as strangers.
     if boolean(sees_sources)? {
-        // A promotion keeps the system identifier.
+        // A promotion keeps the system identifier. Only `initdb` and `pg_upgrade` change it.
         let system = id.split_inclusive('/').next().unwrap_or_default();
-        return Ok(verdict.fact("origin", system).fact("id", id));
+        return Ok(verdict.fact("origin", system).fact("installation", system).fact("id", id));
     }
     if !boolean(has_replicas)? || verdict.outcome != Outcome::Passed {
         return Ok(verdict);

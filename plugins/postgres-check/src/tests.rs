@@ -84,7 +84,9 @@ fn primary_has_an_id_only_if_the_account_would_see_sources() {
         let verdict = check(&[("replication", "follow")], &net);
         let (key, value) = verdict.facts.last().unwrap();
         assert_eq!((&*verdict.code, (&**key, &**value)), (code, last_fact));
-        assert_eq!(verdict.facts.contains(&("origin".into(), "7/".into())), key == "id");
+        for name in ["origin", "installation"] {
+            assert_eq!(verdict.facts.contains(&(name.into(), "7/".into())), key == "id");
+        }
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn prints(node: &Node, line: &str, code: i32, texts: &[&str]) -> Resu
 }
 
 #[track_caller]
-fn wait_for_gauge(node: &Node, has_conflict: bool) {
+pub(crate) fn wait_for_gauge(node: &Node, has_conflict: bool) {
     eventually(DEADLINE, || {
         let metrics = node.get("/metrics").has(200, "muster_").body.clone();
         ensure(metrics.contains(CONFLICT) == has_conflict, || metrics)

@@ -4,6 +4,7 @@ mod command;
 mod databases;
 mod drill;
 mod grants;
+mod reinstallation;
 mod sessions;
 mod writers;
 

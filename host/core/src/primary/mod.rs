@@ -285,14 +285,33 @@ impl PrimaryRecord {
                 known.last_source = None;
             }
             let is_replaced = self.has_ids && known.is_replaced_in(&observation);
+            let has_lost_data = known.standing == Standing::Recorded && known.is_reinstalled_in(&observation);
             if (&known.observation, known.is_deregistered) != (&observation, is_deregistered) {
+                known.last_installation = known.installation().cloned();
                 (known.observation, known.is_deregistered) = (observation, is_deregistered);
                 self.revise(server);
             }
             if is_replaced {
                 self.set_standing(server, Standing::Outsider);
             }
+            if has_lost_data {
+                self.orphan_followers();
+            }
         }
+    }
+
+    /// Empties the record if its server has followers, which have the data that it has lost. Their source is
+    /// gone, so no server takes the record until they stream from it.
+    fn orphan_followers(&mut self) {
+        let orphans = self.select(|known| matches!(known.standing, Standing::Follower | Standing::Promoted));
+        if orphans.is_empty() {
+            return;
+        }
+        for server in orphans {
+            self.servers.entry(server).and_modify(|known| known.has_outside_source = true);
+        }
+        self.primary = None;
+        self.exclude(|_| true);
     }
 
     /// Gives a server a new revision.

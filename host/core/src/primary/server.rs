@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::ops::Not;
 
 /// The facts that a [`ServerObservation`] takes from a verdict, besides the role.
-pub(crate) const REPLICATION_FACTS: [&str; 6] = ["id", "source", "origin", "link", "channel", "topology"];
+pub(crate) const REPLICATION_FACTS: [&str; 7] =
+    ["id", "source", "origin", "installation", "link", "channel", "topology"];
 
 /// The relation of a server to the recorded one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -46,6 +47,9 @@ pub struct ServerObservation {
     /// Of a primary: how the `source` began from which it streamed, if it has ever been a replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// A name that changes only when its data directory is created anew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub installation: Option<String>,
     /// Whether it is a primary that fails only because the check asks for replicas.
     #[serde(skip_serializing_if = "Not::not")]
     pub is_unwanted: bool,
@@ -64,7 +68,7 @@ impl ServerObservation {
     /// Reads a conclusive verdict.
     pub(crate) fn of(verdict: &Verdict, is_passing: bool) -> Self {
         let Some(role) = Role::of(verdict) else { return Self { is_passing, ..Self::default() } };
-        let [id, source, origin, link, channel, topology] =
+        let [id, source, origin, installation, link, channel, topology] =
             REPLICATION_FACTS.map(|name| facts::value(&verdict.facts, name).filter(|text| !text.is_empty()));
         let has_channel = channel == Some("true");
         Self {
@@ -75,6 +79,7 @@ impl ServerObservation {
             id: id.map(str::to_owned),
             source: source.map(str::to_owned),
             origin: origin.map(str::to_owned),
+            installation: installation.map(str::to_owned),
             is_unwanted: role == Role::Primary && verdict.code.ends_with(".role"),
             has_link: link.map(|link| link == "up"),
             has_channel,
@@ -112,6 +117,9 @@ pub struct ServerRecord {
     /// The latest `source` that it has reported, unless it has been down and returned as a replica since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_source: Option<String>,
+    /// The latest `installation` that it has reported before its present observation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_installation: Option<String>,
     /// Whether its latest source, also one that it has lost, is no server of the service.
     pub(super) has_outside_source: bool,
     /// Whether it has left its source as a follower, within the [window](super::PROMOTION_WINDOW).
@@ -134,6 +142,7 @@ impl ServerRecord {
             upstream: None,
             last_upstream: None,
             last_source: None,
+            last_installation: None,
             has_outside_source: false,
             has_changed_over: false,
             is_reader: false,
@@ -184,6 +193,16 @@ impl ServerRecord {
         let lineage = self.last_source.as_ref().zip(next.origin.as_ref());
         let has_other_origin = lineage.is_some_and(|(source, origin)| !source.starts_with(origin));
         self.standing == Standing::Follower && (has_new_id || has_other_origin || (was_absent && is_detached))
+    }
+
+    /// Returns the latest `installation` that it has reported.
+    pub(super) fn installation(&self) -> Option<&String> {
+        self.observation.installation.as_ref().or(self.last_installation.as_ref())
+    }
+
+    /// Returns whether `next` shows another data directory.
+    pub(super) fn is_reinstalled_in(&self, next: &ServerObservation) -> bool {
+        self.installation().zip(next.installation.as_ref()).is_some_and(|(old, new)| old != new)
     }
 
     /// Returns whether the record may move to it.

@@ -131,6 +131,67 @@ fn a_replica_that_is_reinstalled_is_not_promoted() {
     });
 }
 
+/// Lets A return without its data, which its replicas then refuse to replicate.
+fn reinstall_primary(world: &mut World) {
+    world.crash_server(A);
+    [B, C].into_iter().for_each(|port| world.pause_replica(port));
+    assert_next(world, A_WHILE, &[&[A], NOTHING], &[B, C]);
+    world.reinstall_server(A, Writable);
+    assert_next(world, MINUTE, &[NOTHING], &[B, C]);
+    assert_eq!(world.conflicts(), 1);
+}
+
+#[test]
+fn a_primary_that_returns_empty_loses_the_record_to_the_promoted_replica() {
+    for_each_check(ALL_IDS, |world| {
+        reinstall_primary(world);
+        world.set_server(A, Stopped);
+        world.wait(A_WHILE);
+        world.detach(B);
+        world.repoint(C, B);
+        world.complete_promotion(B);
+        assert_next(world, A_WHILE, &[NOTHING, &[B]], &[B, C]);
+    });
+}
+
+#[test]
+fn a_primary_with_other_data_regains_the_record_once_its_replicas_follow() {
+    for_each_check(ALL_IDS, |world| {
+        reinstall_primary(world);
+        world.repoint(B, A);
+        assert_next(world, A_WHILE, &[NOTHING], &[B, C]);
+        world.repoint(C, A);
+        assert_next(world, A_WHILE, &[NOTHING, &[A]], &[A, B, C]);
+    });
+}
+
+#[test]
+fn a_primary_without_replicas_may_be_reinstalled() {
+    for_each_check(ALL_IDS, |world| {
+        [B, C].into_iter().for_each(|port| world.deregister_server(port));
+        world.set_server(A, Stopped);
+        assert_next(world, A_WHILE, &[&[A], NOTHING], NOTHING);
+        world.reinstall_server(A, Writable);
+        assert_next(world, A_WHILE, &[NOTHING, &[A]], &[A]);
+    });
+}
+
+#[test]
+fn a_switchover_counts_in_whichever_order_it_is_probed() {
+    for delay in (0..5_000).step_by(1_000) {
+        for_each_check(ALL_IDS, |world| {
+            world.set_server(C, Stopped);
+            world.wait(A_WHILE + delay);
+            world.set_server(A, ReadOnly);
+            world.detach(B);
+            world.repoint(A, B);
+            world.complete_promotion(B);
+            world.wait(A_WHILE);
+            assert_now(world, &[B], &[A, B]);
+        });
+    }
+}
+
 #[test]
 fn a_replica_that_was_down_may_be_promoted_after_its_return() {
     for_each_check(ALL_IDS, |world| {

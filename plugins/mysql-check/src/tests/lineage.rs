@@ -15,7 +15,7 @@ fn variables(read_only: &str, more: &[[&str; 2]]) -> Vec<u8> {
 
 fn summary(settings: &[(&str, &str)], net: &FakeNet) -> String {
     let verdict = check(settings, net);
-    let facts = ["role", "channel", "id", "source", "topology"]
+    let facts = ["role", "channel", "id", "source", "installation", "topology"]
         .into_iter()
         .filter_map(|key| Some(format!(" {key}={}", fact(&verdict, key)?)));
     let outcome = format!("{:?}", verdict.outcome).replace("Outcome::", "");
@@ -48,7 +48,7 @@ fn mysql_is_named_by_its_uuid() {
     let responses = [variables("ON", &[["server_uuid", "b"]]), table(columns, &[["Yes", "Yes", "1", "a"]])];
     assert_eq!(
         summary(&[FOLLOW, ANY], &server_with_responses(responses)),
-        "Passed role=replica id=b source=a"
+        "Passed role=replica id=b source=a installation=b"
     );
 }
 

@@ -149,6 +149,7 @@ impl World {
             ("id", (is_writable || *ids == Ids::OfServers).then(|| id(own))),
             ("source", source.map(id)),
             ("origin", (is_writable && *ids == Ids::OfHistories).then(|| name(own.origin))),
+            ("installation", (is_writable || *ids == Ids::OfServers).then(|| own.id.to_string())),
             (
                 "link",
                 own.source.map(|_| if source.is_some() && !own.is_stuck { "up" } else { "down" }.into()),
