@@ -198,6 +198,7 @@ fn a_check_that_only_a_minority_passes_must_be_forced() {
     prints(&node, 1, "apply services.toml --prune", "fails 2 healthy instances");
     exits(&node, 0, "service check web HTTP --force");
     wait_for_list(&node, &[&new]);
+    prints(&node, 0, "service check web TCP", "unhealthy instance");
 }
 
 #[test]

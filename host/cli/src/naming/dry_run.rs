@@ -2,7 +2,7 @@
 
 use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, Progress, print_line, warn};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use muster_api::naming::{InstanceHealth, InstanceState, OriginKind, ServiceContents};
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
@@ -40,6 +40,9 @@ const CONCURRENCY: usize = 16;
 
 /// Time for which a command starts probes with a check that it is about to save.
 pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
+
+/// Time for which such a command waits for the unhealthy instances, most of which would only time out.
+const UNHEALTHY_TIME_LIMIT: Duration = Duration::from_millis(500);
 
 pub(super) const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
 
@@ -104,12 +107,9 @@ pub(super) async fn passes_or_warn(
     let subject = format!("the new check of {}", client.label());
     let (instances, copied) = without_copies(state, cluster);
     warn_of_copies(&subject, copied);
-    let healthy = instances.into_iter().filter(|one| must_pass(one));
-    let started = stream::iter(healthy.clone()).take_until(tokio::time::sleep(time_limit));
-    let probes = started
-        .map(|one| async move { Some((one, client.test_check(one, check, false).await.ok()?.result?)) });
-    let results = probes.buffer_unordered(CONCURRENCY);
-    let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
+    let (healthy, others): (Vec<_>, Vec<_>) = instances.into_iter().partition(|one| must_pass(one));
+    let started = stream::iter(healthy.iter().copied()).take_until(tokio::time::sleep(time_limit));
+    let results: Vec<_> = probe(client, check, started).collect().await;
     warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
     if let Some((instance, result)) = results.iter().find(|(_, result)| lacks_grant(result)) {
         let address = instance.address();
@@ -120,10 +120,10 @@ pub(super) async fn passes_or_warn(
         }
         warn(text);
     }
-    let not_probed = healthy.count() - results.len();
-    let others = results.iter().filter(|(_, result)| !is_pass(result));
+    let not_probed = healthy.len() - results.len();
+    let unpassed = results.iter().filter(|(_, result)| !is_pass(result));
     let (inconclusive, failed): (Vec<_>, Vec<_>) =
-        others.partition(|(_, result)| result.outcome.0 == Outcome::Inconclusive.as_str());
+        unpassed.partition(|(_, result)| result.outcome.0 == Outcome::Inconclusive.as_str());
     for (found, what) in [(&failed, "fails"), (&inconclusive, "gives no verdict")] {
         if let Some((instance, result)) = found.first() {
             let address = instance.address();
@@ -155,7 +155,36 @@ pub(super) async fn passes_or_warn(
         let failing = failed.iter().filter(|(_, result)| !result.facts.get(ROLE).is_some_and(has_other_role));
         refuse_majority(&subject, failing.count(), passed.len())?;
     }
+    warn_of_recoveries(client, &subject, check, others).await;
     Ok(failed.len() + inconclusive.len() + not_probed == 0 && lost.is_none())
+}
+
+/// Returns the results of `check` for those of `instances` on which the node could try it.
+fn probe<'a>(
+    client: &'a ServiceClient<'_>,
+    check: &'a ClusterSettings,
+    instances: impl Stream<Item = &'a InstanceState>,
+) -> impl Stream<Item = (&'a InstanceState, CheckTestResult)> {
+    let probes = instances
+        .map(move |one| async move { Some((one, client.test_check(one, check, false).await.ok()?.result?)) });
+    probes.buffer_unordered(CONCURRENCY).filter_map(std::future::ready)
+}
+
+/// Warns if `check` passes unhealthy instances. Either the old check is wrong, or the new one misses a fault.
+async fn warn_of_recoveries(
+    client: &ServiceClient<'_>,
+    subject: &str,
+    check: &ClusterSettings,
+    mut instances: Vec<&InstanceState>,
+) {
+    instances.retain(|one| one.check.health == InstanceHealth::Unhealthy);
+    let results = probe(client, check, stream::iter(instances));
+    let results: Vec<_> = results.take_until(tokio::time::sleep(UNHEALTHY_TIME_LIMIT)).collect().await;
+    let passed: Vec<_> = results.iter().filter(|(_, result)| is_pass(result)).collect();
+    if let Some((example, _)) = passed.first() {
+        let instances = count(passed.len(), "unhealthy instance");
+        warn(format!("{subject} passes {instances}, such as {}, which then get calls", example.address()));
+    }
 }
 
 /// Returns whether the check's account may not see the replication of a database.
