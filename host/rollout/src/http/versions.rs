@@ -217,7 +217,19 @@ async fn submit(
 /// Fails while a paused candidate has targets to compare, because accepting covers their differences too.
 async fn ensure_compared(call: &HttpCall<'_, PluginApi>, name: &str) -> Result<(), ApiError> {
     let local = call.app.plugin_status.versions(Some(name));
+    let is_pending =
+        local.iter().filter_map(|plugin| plugin.rollout.as_ref()).any(|rollout| !rollout.accepted);
     let members = cluster_versions(call, Some(name.to_owned()), local).await;
+    // The targets of a member that is down have moved to the others, which count them.
+    let is_silent = |one: &&MemberPlugins| {
+        one.plugins.is_none() && matches!(one.state.as_deref(), Some("UP" | "SUSPICIOUS"))
+    };
+    if let Some(MemberPlugins { member, .. }) = members.iter().find(is_silent).filter(|_| is_pending) {
+        return Err(ApiError::illegal(format!(
+            "more differences may follow, because member {member} does not tell what it has compared. Accept \
+             once `muster plugin status {name} --cluster` shows it, or it is down"
+        )));
+    }
     match members.iter().map(MemberPlugins::uncompared).sum::<u64>() {
         0 => Ok(()),
         count => Err(ApiError::illegal(format!(
