@@ -41,7 +41,7 @@ pub(crate) struct PluginRollouts {
     /// The versions that only this node has failed to activate, since the latest installation.
     pub(crate) failed: BTreeSet<VersionId>,
     /// The time at which the recorded lookup may try again to take over from a provisional one.
-    pub(crate) next_takeover: Millis,
+    pub(crate) next_takeover: Option<Millis>,
     /// The files that a fetch has failed to get.
     pub(crate) unavailable: BTreeSet<PluginDigests>,
     /// The files that are being fetched, or were fetched and refused.

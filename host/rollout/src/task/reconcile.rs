@@ -94,7 +94,10 @@ impl RolloutTask {
             plugin.unavailable.clear();
             plugin.requested.clear();
         }
-        if is_provisional && plugin.candidate.is_none() && now >= plugin.next_takeover {
+        // A failed takeover says nothing about a lookup that is no longer in use.
+        let is_due = plugin.next_takeover.map_or(is_provisional, |time| now >= time || !is_provisional);
+        if is_due && plugin.candidate.is_none() {
+            plugin.next_takeover = None;
             plugin.failed.retain(|version| row.active_id().as_ref() != Some(version));
         }
     }

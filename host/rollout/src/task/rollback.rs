@@ -30,7 +30,7 @@ impl RolloutTask {
         let was_active = candidate.rollout.stage() == RolloutStage::Probation;
         if is_provisional && matches!(role, TrialRole::CatchUp(_)) {
             tracing::warn!(plugin = identity.1, %reason, "the recorded lookup cannot take over");
-            self.plugin(identity).next_takeover = now + TAKEOVER_INTERVAL;
+            self.plugin(identity).next_takeover = Some(now + TAKEOVER_INTERVAL);
             self.drop_trial(identity);
         } else {
             self.abort_candidate(identity, reason.clone()).await;
