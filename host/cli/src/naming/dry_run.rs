@@ -11,7 +11,7 @@ use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The flags that try a check without saving it.
 #[derive(Debug, clap::Args)]
@@ -41,8 +41,9 @@ const CONCURRENCY: usize = 16;
 /// Time for which a command starts probes with a check that it is about to save.
 pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
 
-/// Time for which such a command waits for the unhealthy instances, most of which would only time out.
-const UNHEALTHY_TIME_LIMIT: Duration = Duration::from_millis(500);
+/// How much longer such a command waits for the unhealthy instances than the healthy ones took. Many would
+/// only time out.
+const UNHEALTHY_GRACE: Duration = Duration::from_millis(500);
 
 pub(super) const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
 
@@ -108,6 +109,7 @@ pub(super) async fn passes_or_warn(
     let (instances, copied) = without_copies(state, cluster);
     warn_of_copies(&subject, copied);
     let (healthy, others): (Vec<_>, Vec<_>) = instances.into_iter().partition(|one| must_pass(one));
+    let began = Instant::now();
     let started = stream::iter(healthy.iter().copied()).take_until(tokio::time::sleep(time_limit));
     let results: Vec<_> = probe(client, check, started).collect().await;
     warn_of_mistakes(&subject, results.iter().map(|(_, result)| result));
@@ -155,7 +157,7 @@ pub(super) async fn passes_or_warn(
         let failing = failed.iter().filter(|(_, result)| !result.facts.get(ROLE).is_some_and(has_other_role));
         refuse_majority(&subject, failing.count(), passed.len())?;
     }
-    warn_of_recoveries(client, &subject, check, others).await;
+    warn_of_recoveries(client, &subject, check, others, began.elapsed() + UNHEALTHY_GRACE).await;
     Ok(failed.len() + inconclusive.len() + not_probed == 0 && lost.is_none())
 }
 
@@ -176,10 +178,11 @@ async fn warn_of_recoveries(
     subject: &str,
     check: &ClusterSettings,
     mut instances: Vec<&InstanceState>,
+    time_limit: Duration,
 ) {
     instances.retain(|one| one.check.health == InstanceHealth::Unhealthy);
     let results = probe(client, check, stream::iter(instances));
-    let results: Vec<_> = results.take_until(tokio::time::sleep(UNHEALTHY_TIME_LIMIT)).collect().await;
+    let results: Vec<_> = results.take_until(tokio::time::sleep(time_limit)).collect().await;
     let passed: Vec<_> = results.iter().filter(|(_, result)| is_pass(result)).collect();
     if let Some((example, _)) = passed.first() {
         let instances = count(passed.len(), "unhealthy instance");
