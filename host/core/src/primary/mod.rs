@@ -108,6 +108,9 @@ pub struct PrimaryRecord {
     is_dormant: bool,
     /// Whether no server is recorded, and some have yet to be probed.
     awaits_probes: bool,
+    /// Whether no server is recorded until an operator chooses one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    awaits_choice: bool,
     /// Whether the recorded server had an id when it was last writable.
     has_ids: bool,
     /// The latest revision of any server.
@@ -245,6 +248,7 @@ impl PrimaryRecord {
             return Err(NotWritable);
         }
         self.is_dormant = false;
+        self.awaits_choice = false;
         if !self.is_recorded(server) {
             self.hand_over(server, at);
         }
@@ -295,23 +299,19 @@ impl PrimaryRecord {
                 self.set_standing(server, Standing::Outsider);
             }
             if has_lost_data {
-                self.orphan_followers();
+                self.await_choice();
             }
         }
     }
 
-    /// Empties the record if its server has followers, which have the data that it has lost. Their source is
-    /// gone, so no server takes the record until they stream from it.
-    fn orphan_followers(&mut self) {
-        let orphans = self.select(|known| matches!(known.standing, Standing::Follower | Standing::Promoted));
-        if orphans.is_empty() {
-            return;
+    /// Empties the record if its server has followers, which have the data that it has lost. Only an operator
+    /// can tell which data is right: MySQL's replicas stream from an empty source without being rebuilt.
+    fn await_choice(&mut self) {
+        if self.servers.values().any(|one| matches!(one.standing, Standing::Follower | Standing::Promoted)) {
+            self.primary = None;
+            self.awaits_choice = true;
+            self.exclude(|_| true);
         }
-        for server in orphans {
-            self.servers.entry(server).and_modify(|known| known.has_outside_source = true);
-        }
-        self.primary = None;
-        self.exclude(|_| true);
     }
 
     /// Gives a server a new revision.

@@ -192,7 +192,7 @@ impl PrimaryRecord {
     fn successor(&self) -> Option<Server<'_>> {
         let Some((RecordedServer { server: name, .. }, recorded)) = self.primary().zip(self.recorded())
         else {
-            return self.first_primary();
+            return self.first_primary().filter(|_| !self.awaits_choice);
         };
         let candidates = || self.servers.iter().filter(|(_, known)| known.is_candidate());
         let promoted = || candidates().filter(|(_, known)| known.standing == Promoted);

@@ -131,38 +131,31 @@ fn a_replica_that_is_reinstalled_is_not_promoted() {
     });
 }
 
-/// Lets A return without its data, which its replicas then refuse to replicate.
-fn reinstall_primary(world: &mut World) {
-    world.crash_server(A);
-    [B, C].into_iter().for_each(|port| world.pause_replica(port));
-    assert_next(world, A_WHILE, &[&[A], NOTHING], &[B, C]);
-    world.reinstall_server(A, Writable);
-    assert_next(world, MINUTE, &[NOTHING], &[B, C]);
-    assert_eq!(world.conflicts(), 1);
-}
-
 #[test]
-fn a_primary_that_returns_empty_loses_the_record_to_the_promoted_replica() {
-    for_each_check(ALL_IDS, |world| {
-        reinstall_primary(world);
-        world.set_server(A, Stopped);
-        world.wait(A_WHILE);
-        world.detach(B);
-        world.repoint(C, B);
-        world.complete_promotion(B);
-        assert_next(world, A_WHILE, &[NOTHING, &[B]], &[B, C]);
-    });
-}
+fn a_primary_that_returns_empty_gets_no_calls_until_an_operator_chooses() {
+    // The replicas of PostgreSQL refuse such a source, and those of MySQL may stream from it.
+    for (do_replicas_stream, chosen) in [(false, A), (false, B), (true, A), (true, B)] {
+        for_each_check(ALL_IDS, |world| {
+            world.crash_server(A);
+            [B, C].into_iter().filter(|_| !do_replicas_stream).for_each(|port| world.pause_replica(port));
+            assert_next(world, A_WHILE, &[&[A], NOTHING], &[B, C]);
+            world.reinstall_server(A, Writable);
+            assert_next(world, 10 * MINUTE, &[NOTHING], &[B, C]);
+            assert_eq!(world.conflicts(), 1);
 
-#[test]
-fn a_primary_with_other_data_regains_the_record_once_its_replicas_follow() {
-    for_each_check(ALL_IDS, |world| {
-        reinstall_primary(world);
-        world.repoint(B, A);
-        assert_next(world, A_WHILE, &[NOTHING], &[B, C]);
-        world.repoint(C, A);
-        assert_next(world, A_WHILE, &[NOTHING, &[A]], &[A, B, C]);
-    });
+            if chosen == B {
+                world.set_server(A, Stopped);
+                world.detach(B);
+            } else {
+                world.repoint(B, A);
+            }
+            world.repoint(C, chosen);
+            world.wait(A_WHILE);
+            world.choose_server(chosen);
+            let readers = if chosen == B { &[B, C][..] } else { &[A, B, C] };
+            assert_next(world, A_WHILE, &[NOTHING, &[chosen]], readers);
+        });
+    }
 }
 
 #[test]
