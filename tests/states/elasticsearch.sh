@@ -7,7 +7,7 @@ address() { echo 127.0.0.1:9200; }
 member() {
     launch "$1" elasticsearch-*/bin/elasticsearch -Enode.name="$1" -Enode.roles="$2" -Ehttp.port="$3" -Epath.data="$PWD/$1" \
         -Ecluster.initial_master_nodes=master -Ediscovery.seed_hosts=127.0.0.1:9300,127.0.0.1:9301 \
-        -Ecluster.routing.allocation.disk.threshold_enabled=false
+        -Ecluster.routing.allocation.disk.threshold_enabled=false -Expack.security.enabled=false
     await is_listening "$3"
 }
 put() { client curl -fsS --noproxy '*' -X PUT -H 'Content-Type: application/json' "http://$(address)/$1" -d "$2"; }

@@ -13,7 +13,7 @@
     <dependency>
       <groupId>org.elasticsearch.distribution.integ-test-zip</groupId>
       <artifactId>elasticsearch</artifactId>
-      <version>7.17.29</version>
+      <version>8.19.21</version>
       <type>zip</type>
     </dependency>
   </dependencies>
