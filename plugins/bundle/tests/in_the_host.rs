@@ -85,6 +85,10 @@ fn read_once(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 async fn check(host: &PluginHost, name: &str, address: SocketAddr, pairs: &[(&str, &str)]) -> Verdict {
+    run(host, name, address, pairs).await.result.unwrap()
+}
+
+async fn run(host: &PluginHost, name: &str, address: SocketAddr, pairs: &[(&str, &str)]) -> CheckRun {
     let check = host.health_check(name).unwrap();
     let settings = settings(pairs);
     assert_eq!(check.validate(&settings).await.unwrap(), []);
@@ -97,7 +101,7 @@ async fn check(host: &PluginHost, name: &str, address: SocketAddr, pairs: &[(&st
         cluster: "DEFAULT".to_owned(),
         metadata: Vec::new(),
     };
-    check.check(CheckCall::new(target.into(), address, settings, DEADLINE)).await.result.unwrap()
+    check.check(CheckCall::new(target.into(), address, settings, DEADLINE)).await
 }
 
 /// Returns an address with no listener.
@@ -109,7 +113,9 @@ fn closed_address() -> SocketAddr {
 async fn tcp() {
     let host = host().await;
     let (address, server) = serve(|_| ());
-    assert_eq!(check(&host, "TCP", address, &[]).await.outcome, Outcome::Passed);
+    let open = run(&host, "TCP", address, &[]).await;
+    assert!(open.is_shareable, "the instances at one address need only one probe");
+    assert_eq!(open.result.unwrap().outcome, Outcome::Passed);
     server.join().unwrap();
     let verdict = check(&host, "TCP", closed_address(), &[]).await;
     assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::FailedNow, "tcp.refused"));

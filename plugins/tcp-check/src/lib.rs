@@ -41,7 +41,8 @@ impl HealthCheck for Tcp {
         }
         let request = settings.text("send");
         let expected = settings.text("expect");
-        if target.port == mysql::PORT && tls.is_none() && request.is_empty() && expected.is_empty() {
+        // The port comes last, because a verdict is not cached once the target has been read.
+        if tls.is_none() && request.is_empty() && expected.is_empty() && target.port == mysql::PORT {
             let _ = mysql::finish_handshake(&mut connection); // only the open port decides
         }
         let certificate = tls.and_then(|_| connection.peer_certificate());
