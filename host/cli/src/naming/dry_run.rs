@@ -11,7 +11,8 @@ use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The flags that try a check without saving it.
 #[derive(Debug, clap::Args)]
