@@ -168,7 +168,7 @@ class Installed(unittest.TestCase):
         west.reconcile()
         east.pods[0].run("muster", "instance", "register", "payments", "127.0.0.5:8080", "--ephemeral")
         pod = west.pods[0]
-        eventually(lambda: "its calls go to east-1" in pod.run("muster", "site", "list"), pod.log)
+        eventually(lambda: "payments runs only at other sites" in pod.run("muster", "site", "list"), pod.log)
 
     def test_the_plugins_follow_an_upgrade_and_a_rollback(self):
         release = Release(self.api, "own")
