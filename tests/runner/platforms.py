@@ -2,6 +2,8 @@
 
 import shlex
 import shutil
+import tempfile
+from pathlib import Path
 
 from . import plugin_cache
 from .commands import ENVIRONMENT, MUSTER, ROOT, TARGET, run
@@ -45,5 +47,9 @@ def tour_on_arm64() -> None:
     binary = shlex.quote(str(directory / "root/usr/bin/muster"))
     emulated.write_text(f'#!/bin/sh\nulimit -v {EMULATED_ADDRESS_SPACE_KIB}\nexec qemu-aarch64 {binary} "$@"\n')
     emulated.chmod(0o755)
-    plugin_cache.fill(emulated)
+    # Three emulated members that compile the README's lookup at once would outlast the time limit of a switch.
+    with tempfile.TemporaryDirectory() as project:
+        run(MUSTER, "plugin", "new", "inventory", "--kind=member-lookup", cwd=Path(project))
+        run(MUSTER, "plugin", "build", "inventory", cwd=Path(project))
+        plugin_cache.fill(emulated, [Path(project, "inventory/dist/inventory.wasm")])
     run("tests/deploy/tour", emulated)

@@ -1,9 +1,11 @@
 """Fills the caches of compiled plugins that all test nodes and commands share."""
 
 import json
+import shutil
 import subprocess
 import tempfile
 import threading
+from collections.abc import Iterable
 from pathlib import Path
 
 from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError, run
@@ -21,13 +23,20 @@ node = {{ address = "127.0.0.1", data-dir = "data" }}
 http = {{ bind = "127.0.0.1:0" }}
 grpc = {{ enabled = false }}
 health = {{ second-opinions = 1, targets = ["loopback"], checks.s = {{ type = "SCRIPT", settings.script = "true" }} }}
-plugins = {{ cache-dir = {cache} }}
+plugins = {{ cache-dir = {cache}, directory = "plugins" }}
 """
 
 
-def fill(binary: Path = MUSTER) -> None:
-    """Compiles the common bundled plugins once. Otherwise dozens of nodes compile them at once, and their requests time out."""
+def fill(binary: Path = MUSTER, components: Iterable[Path] = ()) -> None:
+    """Compiles the common bundled plugins and `components` once.
+
+    Otherwise dozens of nodes compile them at once, and their requests time out.
+    """
     with tempfile.TemporaryDirectory() as directory:
+        plugins = Path(directory, "plugins")
+        plugins.mkdir(mode=0o700)
+        for component in components:
+            shutil.copy(component, plugins)
         Path(directory, "muster.toml").write_text(SETTINGS.format(cache=json.dumps(str(CACHE))))
         command = [str(binary), "serve", "--config", "muster.toml"]
         with subprocess.Popen(
