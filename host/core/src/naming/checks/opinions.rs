@@ -89,11 +89,12 @@ impl HealthChecks {
         let Some(probe) = self.probes.get_mut(id) else { return true };
         // A starting instance may pass before the opinions arrive, so they must not fail it.
         let was_healthy = is_healthy && !probe.is_starting(now);
-        let request = OpinionRequest { deadline: OptionalDeadline::default(), was_healthy, is_early: false };
+        let deadline = OptionalDeadline::default();
+        let request = OpinionRequest { deadline, was_healthy, is_early: false, is_superseded: false };
         probe.opinion_request.take_if(|pending| pending.deadline.time().is_some_and(|end| end <= now));
         if let Some(pending) = &mut probe.opinion_request {
             if pending.is_early {
-                *pending = OpinionRequest { deadline: pending.deadline, ..request };
+                *pending = OpinionRequest { was_healthy, is_early: false, ..*pending };
             }
         } else {
             probe.opinion_request = Some(request);
@@ -191,6 +192,8 @@ impl HealthChecks {
 
     fn apply_opinions(&mut self, now: Millis, registry: &Registry, id: TargetId, outcomes: &[Outcome]) {
         let majority = health::majority_health(outcomes);
+        let request = self.probes.get(id).and_then(|probe| probe.opinion_request);
+        let is_superseded = request.is_some_and(|request| request.is_superseded);
         let Some(was_healthy) = self.probes.finish_opinions(id, majority == Some(false)) else { return };
         let Some(subject) = self.subject(registry, id) else { return };
         let service = subject.service.key;
@@ -199,7 +202,7 @@ impl HealthChecks {
         let still_counts =
             self.is_enabled(service) && self.checks_here(id) && !self.has_changed(id, subject, &check);
         // Opinions carry no role.
-        if still_counts && majority == Some(true) && !subject.expects_single_primary() {
+        if still_counts && !is_superseded && majority == Some(true) && !subject.expects_single_primary() {
             self.report_pass(id, subject, &check, subject.instance.check.has_role);
         }
         let Some(healthy) = majority.filter(|healthy| *healthy != was_healthy) else {

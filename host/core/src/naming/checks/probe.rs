@@ -115,7 +115,11 @@ impl ProbeTarget {
         fingerprint: u64,
         profile: &CheckProfile,
     ) {
-        self.registration = record.registration;
+        if std::mem::replace(&mut self.registration, record.registration) != record.registration
+            && let Some(request) = &mut self.opinion_request
+        {
+            request.is_superseded |= record.registration.is_some();
+        }
         // Otherwise failures count after one interval, about when they do for an instance that is not held
         // back.
         let period = if record.has_startup_period() {
@@ -175,6 +179,8 @@ pub(super) struct OpinionRequest {
     pub was_healthy: bool,
     /// Whether it precedes this member's own verdict. Until that is a failure, the responses do not count.
     pub is_early: bool,
+    /// Whether the instance has registered again since, so that the responses may be about another process.
+    pub is_superseded: bool,
 }
 
 /// The action to take when a target's timer fires.

@@ -19,6 +19,15 @@ fn every_five_seconds() -> BoundCheck {
     check
 }
 
+/// Returns a node that has two other members to ask.
+fn member() -> TestNode {
+    let mut node = node();
+    node.naming.join(NodeId(1));
+    let others = [(NodeId(2), true), (NodeId(3), true)].into();
+    node.step(|naming, now| naming.set_view(now, MemberView { others, ..MemberView::default() }));
+    node
+}
+
 struct Provider {
     node: TestNode,
     client: ClientId,
@@ -42,11 +51,7 @@ impl Provider {
     }
 
     fn in_cluster() -> Self {
-        let mut node = node();
-        node.naming.join(NodeId(1));
-        let others = [(NodeId(2), true), (NodeId(3), true)].into();
-        node.step(|naming, now| naming.set_view(now, MemberView { others, ..MemberView::default() }));
-        Self::passing(node, false)
+        Self::passing(member(), false)
     }
 
     fn register(&mut self, service: &ServiceKey, instance: Instance) {
@@ -232,4 +237,28 @@ fn takeover_begins_with_a_shared_probe() {
     provider.node.step(|naming, now| naming.set_view(now, MemberView::default()));
     assert_eq!(provider.run(5_000, Passed).len(), 2);
     assert_eq!(provider.count(Passing), 2 * INTERFACES);
+}
+
+#[test]
+fn opinions_on_an_earlier_registration_pass_no_successor() {
+    for (is_replaced, passing) in [(false, 1), (true, 0)] {
+        let mut provider = Provider::new(member(), true);
+        // Without a connection, a registration at the same address may come from another process.
+        let client = |port| ClientId::address(IP, port, true);
+        let port = (1..).find(|port| provider.node.naming.ring.owns(&client(*port))).unwrap();
+        provider.client = client(port);
+        provider.register(&interface(0), at(port));
+        let is_asked = (0..3_000).any(|_| {
+            provider.run(10, Outcome::Failed);
+            !provider.node.opinion_requests.is_empty()
+        });
+        assert!(is_asked);
+        if is_replaced {
+            provider.register(&interface(0), at(port));
+            provider.next_probe();
+        }
+        provider.give_opinions(Passed);
+        provider.node.run_to(provider.node.now.0 + 200);
+        assert_eq!(provider.count(Passing), passing, "replaced: {is_replaced}");
+    }
 }
