@@ -70,6 +70,8 @@ pub(super) struct Fleet {
     pub(super) binding_changed_at: u64,
     /// The start of the last probe that passed, by port.
     last_pass: BTreeMap<u16, u64>,
+    /// The stamp of the latest registration that a node has sent or received, by client and node.
+    pub(super) stamps: BTreeMap<(ClientId, usize), u64>,
     /// The time since which the nodes have differed, by port.
     pub(super) disputes: BTreeMap<u16, u64>,
     /// When all members last had the same state for the service.

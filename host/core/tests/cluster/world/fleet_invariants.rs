@@ -11,7 +11,7 @@ use muster_core::events::{Event, EventKind, ServiceUpdate};
 use muster_core::listed::Health;
 use muster_core::naming::{Effect, InstanceQuery, Origins, ServiceSnapshot, ServiceState};
 use muster_core::persist::Command;
-use muster_core::{Instance, Millis};
+use muster_core::{ClientId, Instance, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -52,6 +52,9 @@ impl World {
 
     /// Checks every list and every write of a node.
     pub(super) fn inspect_effect(&mut self, node: usize, effect: &Effect) {
+        if let Effect::Send { message, .. } = effect {
+            self.note_registrations(node, message);
+        }
         let is_write = match effect {
             Effect::Publish(list) if list.key == shop() => {
                 if self.nodes[node].as_ref().is_some_and(|node| node.ready) {
@@ -70,6 +73,19 @@ impl World {
         assert_invariant(Invariant::SteadyInstanceCausesNoWrites, !is_write || self.now < STEADY_AT, || {
             format!("node {node} at {}: {effect:?}", self.now)
         });
+    }
+
+    /// Notes the registrations in a message that a node sends or receives.
+    pub(super) fn note_registrations(&mut self, node: usize, message: &DistroMessage) {
+        let records = match message {
+            DistroMessage::Sync { records, .. } => records,
+            DistroMessage::Page(page) => &page.records,
+            _ => return,
+        };
+        for record in records.iter().filter(|one| one.key.service == shop()) {
+            let stamp = self.fleet.stamps.entry((record.key.client.clone(), node)).or_default();
+            *stamp = record.version.stamp.max(*stamp);
+        }
     }
 
     pub(super) fn inspect_write(&self, node: usize, command: &Command) {
@@ -181,11 +197,15 @@ impl World {
         }
     }
 
-    /// Returns whether all nodes have the pass of a live registration of a process. The pass in a saved list
-    /// may be one that a crash has kept from the others, whose older record then replaces it.
+    /// Returns whether all nodes have the pass of the same live registration of a process. The pass in a saved
+    /// list may be one that a crash has kept from the others, whose older record then replaces it. And a later
+    /// registration, at a node that has missed the first, replaces the first one's pass.
     fn all_have_pass(&self, index: usize) -> bool {
         let instance = self.fleet.instance(index);
+        // A connection registers at one node, so only an address can have several registrations.
+        let stamp = |node| self.fleet.stamps.get(&(ClientId::address(FLEET_IP, instance.port, true), node));
         self.all_show(index, Passing)
+            && (1..self.plan.nodes).all(|node| stamp(node) == stamp(0))
             && (0..self.plan.nodes).all(|node| !self.origins_at(node).is_departing(&instance))
     }
 

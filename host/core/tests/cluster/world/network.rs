@@ -59,6 +59,7 @@ impl World {
         let Some(sim_node) = &mut self.nodes[to] else { return };
         match packet {
             Packet::Message(message) => {
+                self.note_registrations(to, &message);
                 self.step(to, |naming, now| naming.receive(now, id, message));
             }
             Packet::Report { starting, call } => {
