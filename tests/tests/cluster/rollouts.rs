@@ -139,6 +139,12 @@ impl<'a> Plugin<'a> {
         self.nodes[self.nodes.len() - 1].post(format!("{PLUGINS}/{command}name={}", self.name)).data();
     }
 
+    /// Waits until no member has targets left to compare. A candidate cannot be accepted before that.
+    #[track_caller]
+    fn wait_compared(&self) {
+        self.wait(|status| status["rollout"]["uncompared"].as_u64().unwrap_or_default() == 0);
+    }
+
     /// Waits until the condition holds on all nodes, and returns the last one's status.
     #[track_caller]
     pub(crate) fn wait(&self, condition: impl Fn(&Value) -> bool) -> Value {
@@ -315,6 +321,7 @@ fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
         (&expected.into(), &"failed".into())
     );
     plugin.wait(|status| status["rollout"]["uncompared"] == 0);
+    plugin.wait_compared();
     plugin.command("accept?");
     plugin.wait(|status| status["versions"][0]["sha256"] == fixed && status["rollout"].is_null());
     plugin.wait_healthy(3);
@@ -413,6 +420,7 @@ fn difference_pauses_all_members_until_it_is_accepted() {
         version["sha256"] == first && version["state"] == "active" && status["rollout"]["stage"] == "paused"
     });
     assert_eq!(plugin.outcome(&fixed).0, "paused");
+    plugin.wait_compared();
     plugin.command("accept?");
     wait_on_probation(&plugin, &fixed);
     plugin.wait_healthy(0);
@@ -478,6 +486,7 @@ fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
     let (code, output) = plugin.cli(&["rollout", "redis-a"]);
     assert!(code == Some(1) && output.contains("muster plugin accept"), "{output}");
     plugin.wait_healthy(1);
+    plugin.wait_compared();
     assert_eq!(plugin.cli(&["accept", "redis-a"]).0, Some(0));
     plugin.wait(|status| status["rollout"].is_null());
     plugin.wait_healthy(0);
@@ -512,6 +521,7 @@ fn commands_right_after_a_copy_concern_the_copied_version() {
     std::fs::remove_file(beside).expect("removed");
 
     plugin.write(directory.path(), "next");
+    plugin.wait_compared();
     plugin.command("accept?");
     let status = plugin.wait(|status| status["rollout"].is_null());
     let versions = status["versions"].as_array().expect("versions");
