@@ -142,7 +142,7 @@ impl<'a> Plugin<'a> {
     /// Waits until no member has targets left to compare. A candidate cannot be accepted before that.
     #[track_caller]
     fn wait_compared(&self) {
-        self.wait(|status| status["rollout"]["uncompared"].as_u64().unwrap_or_default() == 0);
+        self.wait(|status| status["rollout"]["uncompared"] == 0);
     }
 
     /// Waits until the condition holds on all nodes, and returns the last one's status.
@@ -320,7 +320,6 @@ fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
         (&difference["active"]["outcome"], &difference["candidate"]["outcome"]),
         (&expected.into(), &"failed".into())
     );
-    plugin.wait(|status| status["rollout"]["uncompared"] == 0);
     plugin.wait_compared();
     plugin.command("accept?");
     plugin.wait(|status| status["versions"][0]["sha256"] == fixed && status["rollout"].is_null());
@@ -521,7 +520,6 @@ fn commands_right_after_a_copy_concern_the_copied_version() {
     std::fs::remove_file(beside).expect("removed");
 
     plugin.write(directory.path(), "next");
-    plugin.wait_compared();
     plugin.command("accept?");
     let status = plugin.wait(|status| status["rollout"].is_null());
     let versions = status["versions"].as_array().expect("versions");
