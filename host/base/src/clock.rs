@@ -3,6 +3,7 @@
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::date::DateVote;
+use muster_core::naming::{CatchUp, ListTimeFloor};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -26,9 +27,9 @@ const OVERLOAD_THRESHOLD_MS: u64 = 1_500;
 /// | timeouts | [`now`](Self::now) | unaffected; nor does it count a pause |
 /// | stored times, expiry | [`date`](Self::date) | follows it, unless the other members outvote it |
 /// | deleting data by age | [`deletion_date`](Self::deletion_date) | unknown for an hour |
+/// | `lastRefTime` | [`list_time`](Self::list_time) | never decreases |
 ///
 /// Counting a pause (VM migration, `SIGSTOP`) would expire clients whose heartbeats wait in socket buffers.
-/// | `lastRefTime` | [`list_time`](Self::list_time) | never decreases |
 #[derive(Clone, Debug)]
 pub struct Clock(Arc<Inner>);
 
@@ -48,8 +49,8 @@ struct Inner {
     /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
     last_list_time: AtomicU64,
-    /// The list time of the previous process, continued back to `start` at the rate of [`slowed`].
-    resumed_list_time: AtomicU64,
+    /// The [`ListTimeFloor`], which continues the list time of the previous process or of another member.
+    list_time_floor: AtomicU64,
     /// Offset from the real system clock. Zero except in tests.
     test_offset: i64,
     /// Offsets from the time since `start`, as of the last tick. Written under the lock of `vote`.
@@ -81,7 +82,7 @@ impl Clock {
             last_tick: AtomicU64::new(u64::MAX),
             last_now: AtomicU64::new(0),
             last_list_time: AtomicU64::new(0),
-            resumed_list_time: AtomicU64::new(0),
+            list_time_floor: AtomicU64::new(0),
             test_offset,
             system_offset: AtomicI64::new(offset),
             date_offset: AtomicI64::new(offset),
@@ -167,22 +168,33 @@ impl Clock {
     /// Like [`list_time`](Self::list_time), but reuses a recent `Instant`.
     /// Reading the clock costs as much as a service lookup.
     pub fn list_time_at(&self, instant: Instant) -> Millis {
-        let elapsed = self.0.elapsed_at(instant);
-        let time = elapsed.saturating_add_signed(self.0.gradual_offset.load(Ordering::Relaxed));
-        Millis(store_max(&self.0.last_list_time, time.max(self.0.resumed_at(elapsed))))
+        let time = self.0.list_time_at(Millis(self.0.elapsed_at(instant)));
+        Millis(store_max(&self.0.last_list_time, time.0))
     }
 
     /// Returns the latest list time that a client may hold, or zero.
     pub fn latest_list_time(&self) -> Millis {
-        let resumed = Millis(self.0.resumed_at(self.0.uptime().0));
+        let floor = self.0.floor_at(self.0.uptime());
         let latest = Millis(self.0.last_list_time.load(Ordering::Relaxed));
-        if resumed > self.gradual_date() { latest.max(resumed) } else { latest }
+        if floor > self.gradual_date() { latest.max(floor) } else { latest }
     }
 
-    /// Continues from the list time of the previous process. If that is ahead of the date, list times advance
+    /// Returns the list time that other members must keep up with, or `None` if no client can hold one.
+    pub fn shared_list_time(&self) -> Option<Millis> {
+        (self.latest_list_time() > Millis(0)).then(|| self.0.list_time_at(self.0.uptime()))
+    }
+
+    /// Catches up with the list time of another member, if this node's is too far behind it.
+    pub fn follow_list_time(&self, time: Millis) -> Option<CatchUp> {
+        let catch_up = CatchUp::between(self.0.list_time_at(self.0.uptime()), time)?;
+        self.resume_list_time(time);
+        Some(catch_up)
+    }
+
+    /// Continues from a list time that clients may hold. If that is ahead of the date, list times advance
     /// more slowly until the date has caught up.
     pub fn resume_list_time(&self, time: Millis) {
-        self.0.resumed_list_time.store(time.0.saturating_sub(slowed(self.0.uptime().0)), Ordering::Relaxed);
+        store_max(&self.0.list_time_floor, ListTimeFloor::through(self.0.uptime(), time).0);
     }
 
     /// Converts an earlier result of `now` to wall-clock time.
@@ -241,8 +253,13 @@ impl Inner {
         self.vote.lock()
     }
 
-    fn resumed_at(&self, elapsed: u64) -> u64 {
-        self.resumed_list_time.load(Ordering::Relaxed).saturating_add(slowed(elapsed))
+    fn floor_at(&self, uptime: Millis) -> Millis {
+        ListTimeFloor(self.list_time_floor.load(Ordering::Relaxed)).at(uptime)
+    }
+
+    /// Returns the list time without recording it as served.
+    fn list_time_at(&self, uptime: Millis) -> Millis {
+        uptime.shifted(self.gradual_offset.load(Ordering::Relaxed)).max(self.floor_at(uptime))
     }
 
     /// Returns the time since the start, including pauses.
@@ -253,11 +270,6 @@ impl Inner {
     fn elapsed_at(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.start).as_millis()).unwrap_or(u64::MAX)
     }
-}
-
-/// Returns how far a time that is ahead of the date advances in `elapsed` milliseconds.
-const fn slowed(elapsed: u64) -> u64 {
-    elapsed - elapsed / 4
 }
 
 fn system_time() -> Millis {
@@ -298,6 +310,18 @@ mod tests {
         assert!((earlier..Millis::from_secs(2_000)).contains(&clock.date()));
         assert!(clock.now() >= start && clock.list_time() >= listed);
         assert_eq!(clock.deletion_date(), None);
+    }
+
+    #[test]
+    fn a_lead_spreads_only_once_a_client_may_hold_it() {
+        let [ahead, right] = [9_000, 1_000].map(|seconds| Clock::starting_at(Millis::from_secs(seconds)));
+        assert_eq!(ahead.shared_list_time(), None);
+        let held = ahead.list_time();
+        let shared = ahead.shared_list_time().unwrap();
+        assert_eq!(right.follow_list_time(shared), Some(CatchUp::FollowAndPush));
+        assert_eq!(right.follow_list_time(shared), None);
+        assert!(right.latest_list_time() >= held && right.list_time() >= held);
+        assert!(right.date() < Millis::from_secs(2_000));
     }
 
     #[test]

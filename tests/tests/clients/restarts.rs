@@ -106,6 +106,36 @@ fn subscribers_hold_the_current_list_after_a_move_to_a_slower_clock() {
     change_while_subscribers_move([0, 4, 8], [&GO_GRPC, &PYTHON_3]);
 }
 
+#[test]
+fn subscribers_get_lists_after_they_leave_a_member_that_started_with_a_wrong_clock() {
+    let clocks = [(); 3].map(|()| FakeClock::new());
+    let mut cluster = Cluster::start_with_clocks(&clocks);
+    cluster.wait_all_ready();
+    let mut hosts = Vec::new();
+    let mut add = |node: &Node| {
+        hosts.push(register_anchor(node, "orders", "public", &format!("127.0.1.{}", hosts.len() + 1)));
+        hosts.clone()
+    };
+
+    // After a power cut, a machine whose hardware clock is in local time returns first.
+    (0..3).for_each(|member| cluster.kill(member));
+    clocks[0].set_offset(8 * 3_600);
+    cluster.revive(0);
+    let consumers = Client::start_for_cluster([&JAVA_3, &GO_GRPC, &PYTHON_3], cluster.ports());
+    let expected = add(cluster.node(0));
+    for consumer in &consumers {
+        assert_eq!(consumer.subscribe("orders"), Ok(()));
+        consumer.wait_change("orders", TIMEOUT, &expected);
+    }
+    clocks[0].set_offset(0);
+    cluster.revive_all();
+    cluster.wait_all_ready();
+
+    cluster.stop(0);
+    let expected = add(cluster.node(1));
+    consumers.iter().for_each(|consumer| consumer.wait_change("orders", TIMEOUT, &expected));
+}
+
 /// Restarts each member, from the last to the first, and changes the list while it is down.
 fn change_while_subscribers_move<const N: usize>(clock_leads: [i64; 3], sdks: [&'static Sdk; N]) {
     let clocks = clock_leads.map(|seconds| {

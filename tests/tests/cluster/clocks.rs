@@ -150,6 +150,30 @@ fn the_other_members_outvote_a_wrong_clock() {
 }
 
 #[test]
+fn all_members_continue_from_the_list_time_of_one_that_started_with_a_wrong_clock() {
+    let clocks = [(); 3].map(|()| FakeClock::new());
+    let mut cluster = Cluster::start_with_clocks(&clocks);
+    cluster.wait_all_ready();
+    (0..3).for_each(|member| cluster.kill(member));
+    clocks[0].set_offset(DAY);
+    cluster.revive(0);
+    cluster.node(0).post(instance(1)).ok();
+    let held = list_time(cluster.node(0));
+    assert!(is_near(&held, DAY), "{held}");
+
+    clocks[0].set_offset(0);
+    cluster.revive_all();
+    cluster.wait_all_ready();
+    for node in cluster.all() {
+        wait_for_date(node, 0);
+        eventually(SHORT_TIMEOUT, || {
+            let time = list_time(node);
+            ensure(time.as_u64() >= held.as_u64(), || format!("{time} is earlier than {held}"))
+        });
+    }
+}
+
+#[test]
 fn instances_replicate_after_most_clocks_were_a_year_ahead() {
     let clocks = [(); 3].map(|()| FakeClock::new());
     let cluster = Cluster::start_with_clocks(&clocks);

@@ -37,6 +37,7 @@ pub use checks::{
     MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
 };
 pub use clients::heartbeat::{Heartbeat, HeartbeatReply};
+pub use clients::list_lead::{CatchUp, ListTimeFloor};
 pub use clients::param_limits::ParamLimits;
 pub use clients::pushes::CLOCK_TOLERANCE;
 pub use clients::registration::RegisterError;

@@ -44,7 +44,9 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::RecoveryNeedsAPass => (&[B::RecoversByHealth], outages),
         I::SteadyInstanceCausesNoWrites => (&[B::WritesEveryHeartbeat], kills),
         I::AbsenceRevivesNothing => (&[B::MissesItsAbsence], absent),
-        I::SubscriberHoldsCurrentList => (&[B::DropsRetries, B::HidesTheFilter], outages),
+        I::SubscriberHoldsCurrentList => {
+            (&[B::DropsRetries, B::HidesTheFilter, B::KeepsItsOwnListTime, B::FollowsWithoutPushes], outages)
+        }
         I::OnePrimary => (&[B::KeepsNoRecord], calm),
         I::FormerPrimaryStaysOut => (&[B::PrefersTheFirstServer], calm),
         I::NoCopyBesideAWorkingInstance => (&[B::MixesCopies], with_sites),
@@ -63,6 +65,9 @@ fn assert_detects(invariant: Invariant, bug: InjectedBug, plan: impl Fn(u64) -> 
             | InjectedBug::PrefersTheFirstServer
             | InjectedBug::DropsPromotions => world().run_failovers(),
             InjectedBug::IgnoresReplication => world().run_replication(),
+            InjectedBug::KeepsItsOwnListTime | InjectedBug::FollowsWithoutPushes => {
+                world().run_with_wrong_clock()
+            }
             _ => world().run(),
         };
         catch_unwind(AssertUnwindSafe(run)).err()?.downcast_ref::<String>().cloned()

@@ -163,6 +163,12 @@ fn clock_skew_of_twenty_seconds_is_tolerated() {
 }
 
 #[test]
+fn subscribers_get_lists_after_they_leave_a_member_whose_clock_was_far_ahead() {
+    let plan = |seed| FaultPlan { nodes: 2 + seed as usize % 4, deployments: accident(seed), ..CALM };
+    for_each_seed("wrong_clock", |seed| World::new(seed, plan(seed)).run_with_wrong_clock());
+}
+
+#[test]
 fn node_that_reaches_no_target_is_overruled() {
     run_seeds("without_routes", without_routes);
 }

@@ -55,7 +55,7 @@ pub(super) async fn join(
     hub.wait_until_current().await;
     // An unfit member must know of the fit ones before its first client arrives.
     context.store.exchange_progress().await;
-    clocks::start_reading(&context.stages.work, context.clock.clone(), links).await;
+    clocks::start_reading(&context.stages.work, context.clock.clone(), links, registry.naming.clone()).await;
     Ok(Some(hub))
 }
 
@@ -94,7 +94,7 @@ fn member_handlers(
     agreement.member_requests(&mut handlers);
     unchecked::member_requests(&mut handlers, &registry.naming);
     context.events.member_requests(&mut handlers);
-    clocks::register_handler(&mut handlers, context.clock.clone());
+    clocks::register_handlers(&mut handlers, &context.clock);
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(

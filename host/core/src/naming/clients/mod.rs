@@ -3,6 +3,7 @@
 pub(super) mod admission;
 pub(super) mod expire;
 pub(super) mod heartbeat;
+pub(super) mod list_lead;
 pub(super) mod param_limits;
 pub(super) mod pushes;
 pub(super) mod registration;

@@ -2,6 +2,7 @@
 
 mod absence;
 mod clients;
+mod clocks;
 mod databases;
 mod exemptions;
 mod failovers;
@@ -27,7 +28,7 @@ pub(crate) use replication::Ids;
 use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList, ReportFailure};
 use muster_core::events::{HealthHistory, ServiceTracker};
-use muster_core::naming::{Naming, ServiceSnapshot, Subscription, TargetId};
+use muster_core::naming::{ListTimeFloor, Naming, ServiceSnapshot, Subscription, TargetId};
 use muster_core::plugin::Outcome;
 use muster_core::{ClientId, Instance, ServiceKey};
 use std::cmp::Reverse;
@@ -140,6 +141,10 @@ pub(crate) enum InjectedBug {
     DropsRetries,
     /// The naming state does not learn that a service has a push filter.
     HidesTheFilter,
+    /// No node reads the list times of the others.
+    KeepsItsOwnListTime,
+    /// A node takes the list time of another, but pushes nothing.
+    FollowsWithoutPushes,
     /// The declaration of a single primary is lost.
     KeepsNoRecord,
     /// The first primary takes the record whenever it accepts writes.
@@ -183,6 +188,11 @@ enum Event {
     Database(databases::DatabaseEvent),
     Subscriber(usize),
     PushTimeout(usize, Arc<Subscription>),
+    WrongClock {
+        node: usize,
+        error: u64,
+    },
+    ReadListTimes,
     Beat(usize),
     InjectFaults,
     Restart(usize),
@@ -259,6 +269,7 @@ pub(crate) struct World {
     nodes: Vec<Option<SimNode>>,
     /// The lists that each crashed node had on disk.
     last_known: Vec<Vec<(ServiceKey, Vec<Instance>)>>,
+    list_time_floors: Vec<ListTimeFloor>,
     /// The partition of each node.
     side: Vec<usize>,
     /// Two nodes that cannot reach each other.
@@ -306,6 +317,7 @@ impl World {
             now: 0,
             nodes: Vec::new(),
             last_known: vec![Vec::new(); plan.nodes],
+            list_time_floors: vec![ListTimeFloor::default(); plan.nodes],
             side: vec![0; plan.nodes],
             broken_link: None,
             fault_times: exemptions::FaultTimes::default(),
@@ -461,6 +473,8 @@ impl World {
             Event::Database(event) => self.handle_database_event(event),
             Event::Subscriber(index) => self.run_subscriber(index),
             Event::PushTimeout(node, to) => self.retry_push(node, &to),
+            Event::WrongClock { node, error } => self.serve_with_wrong_clock(node, error),
+            Event::ReadListTimes => self.read_list_times(),
             Event::Beat(client) => {
                 self.assert_stable_service_listed();
                 self.assert_connections_listed();

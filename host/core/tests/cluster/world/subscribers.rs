@@ -6,7 +6,7 @@
 use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::shop;
 use super::invariants::Invariant;
-use super::{EPOCH, Event, InjectedBug, World, db, service};
+use super::{Event, InjectedBug, World, db, service};
 use muster_core::naming::{
     CLOCK_TOLERANCE, Effect, InstanceQuery, ListTimes, PUSH_DELAY, PUSH_RETRY_DELAY, ServiceSnapshot,
     Subscription,
@@ -16,8 +16,6 @@ use muster_core::{ClientId, Millis, ServiceKey};
 
 /// No provider has this address, so the ID of a subscriber's connection is never that of a provider's.
 const SUBSCRIBER_IP: &str = "10.0.4.1";
-/// The lead of each node's list time, in thousandths of the largest one.
-const CLOCK_LEADS: [u64; 5] = [0, 1_000, 400, 0, 700];
 /// The longest time in which a node learns that a push has failed.
 const ACK_TIMEOUT: u64 = 5_000;
 
@@ -96,9 +94,8 @@ impl World {
         }
     }
 
-    fn list_time(&self, node: usize) -> Millis {
-        let largest = CLOCK_TOLERANCE.0 - 100;
-        Millis(EPOCH + self.now + largest * CLOCK_LEADS[node] / 1_000)
+    pub(super) fn allow_subscribers_until(&mut self, time: u64) {
+        self.subscribers.all.iter_mut().for_each(|subscriber| subscriber.allow_until(time));
     }
 
     fn node_of(&self, index: usize) -> Option<usize> {
