@@ -414,6 +414,15 @@ fn quarantined_plugin_is_not_called_and_health_is_unchanged() {
     watcher.assert_no_flips();
 }
 
+#[test]
+fn plugin_that_fails_in_validation_is_named_with_the_cause() {
+    let dir = plugin_dir("panics");
+    let checker = encode(r#"{"type":"guest","what":"trap"}"#);
+    node(dir.path())
+        .post(format!("/nacos/v3/admin/muster/check/validate?serviceName=s&healthChecker={checker}"))
+        .has(500, "health checker guest could not validate its settings: trapped");
+}
+
 /// The cluster's desired state is reapplied whenever any part of it changes, so it must agree with the node.
 #[test]
 fn new_version_ends_a_quarantine_permanently() {

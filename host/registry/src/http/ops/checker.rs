@@ -56,8 +56,8 @@ impl From<CheckerError> for ApiError {
 /// Also returns warnings about ignored settings, and those of the plugin.
 ///
 /// # Errors
-/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and
-/// 403 for privileged settings from a caller who is not an administrator.
+/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted,
+/// 403 for privileged settings from a caller who is not an administrator, and 500 if the plugin fails.
 pub(crate) async fn parse(
     call: &Call<'_>,
     text: &str,
@@ -78,7 +78,11 @@ pub(crate) async fn parse(
     let older_release = (!app.naming.is_cluster_upgraded()).then_some(PREVIOUS_RELEASE);
     let change = SettingsChange::new(&checker.settings, stored, older_release);
     let report = plugin.validate_change(&checker.settings, change).await;
-    let SettingsReport { problems, warnings } = report.map_err(|error| ApiError::internal(&error))?;
+    let SettingsReport { problems, warnings } = report.map_err(|error| {
+        let kind = &checker.kind;
+        let reason = error.reason();
+        ApiError::server_error(&format!("health checker {kind} could not validate its settings: {reason}"))
+    })?;
     if !problems.is_empty() {
         return Err(CheckerError::Settings { kind: checker.kind, problems });
     }
