@@ -218,6 +218,10 @@ impl Store {
         // The leader may have replicated the command, so it must not be sent to the next one.
         let response = self.ask_leader(leader, RaftRequest::Write(command.clone()), after).await;
         match response.ok_or(ProposeError::LeaderLost)? {
+            // An older leader can only report that it failed to decode the command.
+            Ok(RaftResponse::Write(Err(error @ ProposeError::Unstorable { .. }))) => {
+                self.ensure_voters_support(command.level()).and(Err(error))
+            }
             Ok(RaftResponse::Write(written)) => written,
             Ok(_) => Err(ProposeError::LeaderLost),
             Err(PeerCallError::Call { reason: CallError::Overloaded, .. }) => Err(ProposeError::Overloaded),
