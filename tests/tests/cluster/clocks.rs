@@ -154,10 +154,15 @@ fn all_members_continue_from_the_list_time_of_one_that_started_with_a_wrong_cloc
     let clocks = [(); 3].map(|()| FakeClock::new());
     let mut cluster = Cluster::start_with_clocks(&clocks);
     cluster.wait_all_ready();
+    wait_for_leader(&cluster, 3);
     (0..3).for_each(|member| cluster.kill(member));
     clocks[0].set_offset(DAY);
     cluster.revive(0);
-    cluster.node(0).post(instance(1)).ok();
+    // Right after its start, a member may still refuse clients.
+    eventually(SHORT_TIMEOUT, || {
+        let reply = cluster.node(0).post(instance(1));
+        ensure(reply.status == 200, || reply.body)
+    });
     let held = list_time(cluster.node(0));
     assert!(is_near(&held, DAY), "{held}");
 
