@@ -34,7 +34,7 @@ const fn slowed(uptime: Millis) -> u64 {
     uptime.0 - uptime.0 / 4
 }
 
-/// How a node catches up with the list time of another member.
+/// The action that a node takes when its list time is behind that of another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CatchUp {
     /// It takes that time as its floor.

@@ -17,9 +17,10 @@ impl World {
     ///
     /// In all other runs, nodes read no list times, as beside members of an older release.
     pub(crate) fn run_with_wrong_clock(mut self) {
-        let (node, at) = (self.up_to(self.plan.nodes as u64 - 1) as usize, 20_000 + self.up_to(60_000));
+        let node = self.up_to(self.plan.nodes as u64 - 1) as usize;
+        let delay = 20_000 + self.up_to(60_000);
         let error = CLOCK_ERRORS[self.up_to(2) as usize];
-        self.schedule(at, Event::WrongClock { node, error });
+        self.schedule(delay, Event::WrongClock { node, error });
         self.run();
     }
 
