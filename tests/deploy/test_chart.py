@@ -236,16 +236,6 @@ class Installed(unittest.TestCase):
             report(*ready)
             run(*release.helm_upgrade(f"settings=# with {len(ready)} members"))
 
-    def test_a_pod_of_chart_0_3_keeps_its_settings(self):
-        release = Release(self.api, "old")
-        run(*release.helm_upgrade("settings=# first"))
-        pod = release.pod(0)
-        pod["spec"]["volumes"][0] = {"name": "settings", "configMap": {"name": "old-muster"}}
-        pod = self.api.call("POST", f"{CORE}/pods", pod)
-        run(*release.helm_upgrade("settings=# second"))
-        self.assertEqual((release.mounts(pod)["/etc/muster"][0] / "muster.toml").read_text(), "# first")
-        self.assertEqual(len(settings_maps(self.api, "old")), 1)
-
     def test_the_maintenance_pod_recovers_a_quorum_and_restores_a_backup(self):
         release = Release(self.api, "lost")
         pods = release.pods

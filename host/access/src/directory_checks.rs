@@ -13,10 +13,8 @@ use crate::sessions::MAX_REMOVED;
 use crate::{AccessControl, AccessError};
 use futures_util::StreamExt;
 use muster_base::tasks::TaskResult;
-use muster_core::Millis;
 use muster_core::access::{Dismissal, DueCheck, Membership, Provider, UnsavedResult, account_by_id};
 use muster_core::audit::AuditActor;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_raft::AuditContext;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -152,9 +150,7 @@ impl AccessControl {
                     self.save_dismissal(&dismissal).await?;
                     self.0.accounts.open_logins.lock().mark_saved(&dismissal);
                 }
-                UnsavedResult::Groups { account, membership, lost } => {
-                    self.save_groups(account, &membership, &lost).await?;
-                }
+                UnsavedResult::Groups(membership) => self.save_groups(&membership).await?,
             }
         }
         Ok(())
@@ -170,20 +166,8 @@ impl AccessControl {
         Ok(self.0.store.audit_note(AuditContext::new(actor, *at), &note).await?)
     }
 
-    async fn save_groups(
-        &self,
-        account: String,
-        row: &Membership,
-        lost: &[String],
-    ) -> Result<(), AccessError> {
+    async fn save_groups(&self, row: &Membership) -> Result<(), AccessError> {
         let inner = &*self.0;
-        let has_lost_role = !row.groups.is_empty() && lost.iter().any(|old| !self.lent_roles(old).is_empty());
-        // A member of the previous release keeps the row without applying it, but it follows a logout.
-        if has_lost_role && inner.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_err() {
-            let reason = "has left a group during an upgrade";
-            let at = row.at.since(Millis(1));
-            self.save_dismissal(&Dismissal { id: row.id.clone(), account, at, reason }).await?;
-        }
         let expired = inner.clock.deletion_date().unwrap_or_default().since(LONGEST_LOGIN);
         let obsolete = {
             let logins = inner.accounts.open_logins.lock();

@@ -79,28 +79,26 @@ impl Request {
 }
 
 /// Adds the stored metadata of a service cluster to that of `check`. A first check gets the default options
-/// too, if the node `supports_readiness`.
+/// too.
 pub fn with_stored_metadata(
     state: &ServiceContents,
     cluster: &str,
     check: &ClusterSettings,
-    supports_readiness: bool,
 ) -> ClusterSettings {
     let stored = state.check(cluster).filter(|current| current.is_stored());
     let kept = stored.into_iter().flat_map(|stored| &stored.metadata).map(|(key, value)| (&**key, &**value));
     let check = ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() };
-    if supports_readiness && lacks_own_check(state, cluster) { check.with_default_options() } else { check }
+    if lacks_own_check(state, cluster) { check.with_default_options() } else { check }
 }
 
 /// Returns a database check with the setting `replication`, unless it names one or needs none.
 ///
-/// The first such check of a service follows the replication, once all members can. Any other keeps the
+/// The first such check of a service follows the replication. Any other keeps the
 /// setting of the check that it replaces, or takes that of another service cluster.
 pub fn with_replication(
     state: &ServiceContents,
     cluster: &str,
     check: &ClusterSettings,
-    is_upgraded: bool,
 ) -> Option<ClusterSettings> {
     if !check.checker.can_follow_replication() || check.checker.settings.contains_key(SETTING_REPLICATION) {
         return None;
@@ -108,7 +106,7 @@ pub fn with_replication(
     let stored = state.checks.iter().filter(|one| one.is_stored() && DATABASE_CHECKERS.contains(&one.kind()));
     let value = match stored.min_by_key(|one| one.cluster_name != cluster) {
         Some(stored) => stored.health_checker.settings.get(SETTING_REPLICATION)?.as_str()?,
-        None => is_upgraded.then_some(FOLLOW_REPLICATION)?,
+        None => FOLLOW_REPLICATION,
     };
     let mut check = check.clone();
     check.checker.settings.insert(SETTING_REPLICATION.into(), value.into());
@@ -116,7 +114,7 @@ pub fn with_replication(
 }
 
 /// Returns whether a service cluster has no stored check, or `NONE`.
-pub fn lacks_own_check(state: &ServiceContents, cluster: &str) -> bool {
+fn lacks_own_check(state: &ServiceContents, cluster: &str) -> bool {
     state.check(cluster).is_none_or(|current| !current.is_stored() || current.kind() == "NONE")
 }
 

@@ -81,8 +81,7 @@ fn address(port: u16) -> ClientId {
 impl TestNode {
     fn write(&mut self, kind: WriteKind) {
         loop {
-            let writes =
-                self.naming.take_writes(self.now, kind, GroupRole { is_leader: true, is_upgraded: true });
+            let writes = self.naming.take_writes(self.now, kind, GroupRole { is_leader: true });
             if writes.is_empty() {
                 return;
             }

@@ -239,7 +239,7 @@ mod tests {
         let end = Command::EndDrain { service: service(), metadata_id: "a".into(), at: Millis(1) };
         let audited = AuditedCommand { entry: entry(), command: Some(drain.clone()) };
         let op = muster_core::primary::PrimaryOp::Choose("a".into());
-        let choose = Command::for_primary(service(), op, Millis(1), true);
+        let choose = Command::FollowPrimary { service: service(), op, at: Millis(1) };
         let scope =
             EvacuationScope { namespace: "prod".into(), group: "*".into(), services: vec!["*".into()] };
         let evacuate =

@@ -9,11 +9,10 @@ use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::health::is_failure_certain;
 use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, Naming, ProbeLimits, ProbeReport};
-use muster_core::plugin::{Outcome, PluginKind, Target};
+use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
 use muster_core::{Millis, ServiceKey};
-use muster_rollout::RolloutHandle;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use parking_lot::Mutex;
@@ -39,7 +38,8 @@ pub struct SecondOpinionRequest {
     /// The state that the failing probe started from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     state: Vec<u8>,
-    /// The sender's version of the check. Only members of 0.9.0 compare it, and require it.
+    /// Empty. Members of 0.10.0 do not read it, but refuse a request without it.
+    #[serde(default)]
     version: String,
 }
 
@@ -61,7 +61,6 @@ pub fn start(
     tasks: &Tasks,
     links: MemberLinks,
     naming: NamingHandle,
-    rollouts: RolloutHandle,
     mut requests: mpsc::Receiver<OpinionRequest>,
 ) {
     tasks.spawn("second opinions", |stop| async move {
@@ -70,7 +69,7 @@ pub fn start(
             tokio::select! {
                 Some(()) = running.next() => {}
                 Some(request) = requests.recv() => {
-                    running.push(collect_opinions(&links, &naming, &rollouts, request));
+                    running.push(collect_opinions(&links, &naming, request));
                 }
                 () = stop.cancelled() => return Ok(()),
             }
@@ -78,26 +77,14 @@ pub fn start(
     });
 }
 
-/// Identifies the active version of a check. The bundled versions of all releases count as equal.
-fn version_of(rollouts: &RolloutHandle, check: &str) -> String {
-    rollouts
-        .active_version(PluginKind::HealthCheck, check)
-        .map_or("bundled".into(), |version| version.to_string())
-}
-
-async fn collect_opinions(
-    links: &MemberLinks,
-    naming: &NamingHandle,
-    rollouts: &RolloutHandle,
-    request: OpinionRequest,
-) {
+async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: OpinionRequest) {
     let OpinionRequest { job, members } = request;
     let time_limit = 2 * Duration::from_millis(job.timeout.0) + QUEUE_ALLOWANCE + NETWORK_ALLOWANCE;
     let id = job.id;
     let checker = CheckerSettings::clone(&job.checker);
     let probe = SecondOpinionRequest {
         target: job.target,
-        version: version_of(rollouts, &checker.kind),
+        version: String::new(),
         checker,
         timeout: job.timeout,
         state: job.state,

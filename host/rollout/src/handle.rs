@@ -8,8 +8,6 @@ use crate::status::RolloutView;
 use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
 use muster_core::audit::AuditActor;
-use muster_core::plugin::PluginKind;
-use muster_core::rollout::VersionId;
 use muster_raft::AuditContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -93,11 +91,6 @@ impl RolloutHandle {
             Some((view.label(), format!("{}-{}", active.component, active.manifest)))
         };
         self.views().iter().filter_map(digests).collect()
-    }
-
-    /// Returns the active version of a plugin, unless that is bundled.
-    pub fn active_version(&self, kind: PluginKind, name: &str) -> Option<VersionId> {
-        self.0.views.load().iter().find(|view| view.kind == kind && view.name == name)?.active.clone()
     }
 
     /// Returns the candidates that take part in calls.

@@ -54,13 +54,8 @@ pub enum ReadError {
     #[error("a server that is not Muster refuses the request{0}; check the URL, and the proxies on the way")]
     Intercepted(String),
     /// Status 404 or 501.
-    #[error(
-        "it has no route for sites: upgrade that site to 0.9.0, or end the URL with its context path (/nacos)"
-    )]
+    #[error("it has no route for sites: end the URL with its context path (/nacos)")]
     NoRoute,
-    /// Status 400 for a scope with several patterns.
-    #[error("it takes only one pattern for service: upgrade that site to 0.10.0")]
-    NoPatternLists,
     /// Another status.
     #[error("it responds with the status {0}{1}")]
     Status(u16, String),
@@ -153,21 +148,15 @@ impl Source {
         Ok(self.settings.token.as_ref().map(|token| self.secrets.resolve_reference(token)).transpose()?)
     }
 
-    fn has_pattern_list(&self) -> bool {
-        self.settings.scope.service.included().count() > 1
-    }
-
     fn request(&self, token: Option<&Secret>) -> Result<Request<Bytes>, ReadError> {
         let scope = &self.settings.scope;
         let mut query = form_urlencoded::Serializer::new(String::new());
         let namespace =
             self.settings.mapping.remote_namespace().map(str::to_owned).or(scope.namespace.text());
-        // A site that knows no lists must refuse one, and not take it for a name.
-        let service_key = if self.has_pattern_list() { "services" } else { "service" };
         let services = Vec::from_iter(scope.service.included()).join(",");
         query.extend_pairs(namespace.map(|text| ("namespace", text)));
         query.extend_pairs(scope.group.text().map(|text| ("group", text)));
-        query.append_pair(service_key, &services);
+        query.append_pair("services", &services);
         if let Some((run, revision)) = self.cursor {
             query.extend_pairs([("run", run.to_string()), ("revision", revision.to_string())]);
         }
@@ -195,9 +184,6 @@ impl Source {
         let (head, body) = Box::pin(client.send(request, IDLE_TIMEOUT)).await?.into_parts();
         if head.status != StatusCode::OK {
             let body = body.bytes(MAX_ERROR_BYTES).await.unwrap_or_default();
-            if head.status == StatusCode::BAD_REQUEST && self.has_pattern_list() {
-                return Err(ReadError::NoPatternLists);
-            }
             return Err(refusal(&head, &body, token.as_ref()));
         }
         let body = tokio::time::timeout(TIMEOUT, read_body(body)).await.map_err(|_| ReadError::Endless)??;

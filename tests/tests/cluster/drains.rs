@@ -99,7 +99,6 @@ fn drains_and_checks_keep_their_meaning_throughout_a_rolling_upgrade() {
             run(&cluster, 0, "instance drain 127.0.0.1:2");
             run(&cluster, 0, "check bind TCP --service mixed-*");
             run(&cluster, 0, "service check db TCP --cluster MIXED");
-            run(&cluster, 1, "service check db TCP --cluster MIXED --readiness");
         }
         cluster.upgrade(member);
         cluster.wait_all_ready();
@@ -114,10 +113,11 @@ fn drains_and_checks_keep_their_meaning_throughout_a_rolling_upgrade() {
     }
     let checks = run(&cluster, 0, "check list");
     let mixed: Vec<_> = checks.lines().filter(|line| line.to_lowercase().contains("mixed")).collect();
-    assert!(mixed.len() == 2 && mixed.iter().all(|line| line.contains("--readiness=false")), "{checks}");
+    assert!(mixed.len() == 2 && mixed.iter().all(|line| !line.contains("--readiness=false")), "{checks}");
     run(&cluster, 0, "instance drain 127.0.0.1:1");
-    assert!(run(&cluster, 1, "instance drain 127.0.0.1 --undo").contains("127.0.0.1:2 in db stays disabled"));
-    assert_enabled(&cluster, &[1, 3]);
+    assert_enabled(&cluster, &[3]);
+    run(&cluster, 0, "instance drain 127.0.0.1 --undo");
+    assert_enabled(&cluster, &[1, 2, 3]);
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn each_kind_of_listing_changes_only_what_it_can_tell() {
 /// The names of sites that [`fail`], and the cause that the node must report.
 const FAULTS: [(&str, &str); 10] = [
     ("proxy", "a server that is not Muster refuses"),
-    ("old", "upgrade that site"),
+    ("old", "end the URL with its context path"),
     ("failing", "status 500 (failed for"),
     ("cut", "the response is truncated"),
     ("short", "the response is truncated"),

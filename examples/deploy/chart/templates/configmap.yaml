@@ -1,6 +1,5 @@
 {{- $name := include "muster.fullname" . }}
 {{- $settings := dict (include "muster.settingsName" .) (include "muster.settings" .) }}
-{{- $shared := .Values.settings }}
 
 {{- /* The settings of existing pods stay in the release, so that those pods can restart and reload the member list. */}}
 {{- range until (lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int) }}
@@ -9,11 +8,7 @@
 {{- $used := (dig "projected" "sources" (list .) . | first).configMap.name }}
 {{- $data := lookup "v1" "ConfigMap" $.Release.Namespace $used | dig "data" dict }}
 {{- if hasKey $data "muster.toml" }}
-{{- if eq $used $name }}
-{{- $shared = get $data "muster.toml" }}
-{{- else }}
 {{- $_ := set $settings $used (get $data "muster.toml") }}
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -25,8 +20,6 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "muster.labels" . | nindent 4 }}
 data:
-  {{- /* Read only by pods of chart 0.3.0, which fail their probes without it. */}}
-  muster.toml: {{ $shared | toJson }}
   {{- /* A fixed list, so that a restarting pod stays a member. Running members reload it. */}}
   cluster.conf: |
     {{- range until (int .Values.replicaCount) }}

@@ -53,7 +53,7 @@ types! {
         pub instances: Vec<AddressInstance>,
         /// The reasons for which a drain would be refused now.
         pub drain_refusals: Vec<DrainRefusal>,
-        /// Whether a drain gets a mark of its own. Until all members run 0.10.0, it overrides `enabled`.
+        /// Always true. Without it, the commands of 0.10.0 take an override of `enabled` for a drain.
         #[serde(default)]
         pub marks_drains: bool,
     }

@@ -42,7 +42,7 @@ types! {
     pub struct ValidatedCheck {
         /// Whether the checker equals the stored one.
         pub stored: bool,
-        /// Whether all members know the metadata `muster.check.readiness`.
+        /// Always true. Without it, the commands of 0.10.0 give a first check no default options.
         #[serde(default)]
         pub supports_readiness: bool,
         /// Likely mistakes in the settings. Absent if there are none.

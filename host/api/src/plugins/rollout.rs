@@ -81,7 +81,8 @@ types! {
         pub mismatches: f64,
         pub faults: f64,
         pub slowdown: u16,
-        /// Always zero, because there is no canary stage.
+        /// Always zero, because there is no canary stage. Programs of 0.10.0 require it.
+        #[serde(default)]
         pub canary_share: f64,
         pub probation_millis: u64,
     }

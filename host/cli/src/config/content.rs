@@ -234,12 +234,6 @@ pub(super) async fn purge(config: &ConfigKeyArgs) -> Result<(), Failure> {
     }
     let request = DeleteConfig { config: config.params(), gray_name: None, must_exist: false, purge: true };
     config.scope.server.call(&request).await?;
-    // A node of the previous release only deletes it.
-    if !list::history_records(config).await?.data.is_empty() {
-        return Err(Failure::failed(format!(
-            "{config} still has a history: delete its beta releases, upgrade all members, and try again"
-        )));
-    }
     print_line(&format!("Purged {config} and {}. Nothing can restore it.", count(records, "history record")));
     Ok(())
 }

@@ -58,12 +58,8 @@ impl DrainArgs {
         escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
     }
 
-    fn needs_change(&self, host: &AddressInstances, found: &AddressInstance) -> bool {
-        match (self.undo, host.marks_drains) {
-            (false, _) => found.needs_drain(),
-            (true, true) => found.is_drained(),
-            (true, false) => found.is_disabled_by_operator(),
-        }
+    fn needs_change(&self, found: &AddressInstance) -> bool {
+        if self.undo { found.is_drained() } else { found.needs_drain() }
     }
 
     const fn is_guarded(&self) -> bool {
@@ -141,9 +137,12 @@ impl DrainArgs {
     /// Ends the drain of one instance at a time.
     /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
     async fn end_drains(&self, host: &AddressInstances) {
-        let field = if host.marks_drains { OverrideField::Drain } else { OverrideField::Enabled };
-        for found in host.instances.iter().filter(|found| self.needs_change(host, found)) {
-            match self.client(found).send(&Request::remove_overrides(&found.instance, &[field])).await {
+        for found in host.instances.iter().filter(|found| self.needs_change(found)) {
+            match self
+                .client(found)
+                .send(&Request::remove_overrides(&found.instance, &[OverrideField::Drain]))
+                .await
+            {
                 Ok(()) => {}
                 // It has left the list meanwhile, and its drain has ended with that.
                 Err(failure) if failure.error.has_code(RESOURCE_NOT_FOUND) => {}
@@ -162,12 +161,12 @@ impl DrainArgs {
     }
 
     /// Names the instances that an undo has enabled, and those that stay disabled.
-    /// Returns how many of those may have a drain without a mark.
+    /// Returns how many of those had no drain.
     fn report_undo(&self, before: &AddressInstances, after: &[AddressInstance]) -> usize {
-        let drained = before.instances.iter().filter(|found| self.needs_change(before, found));
+        let drained = before.instances.iter().filter(|found| self.needs_change(found));
         let drained: BTreeSet<_> = drained.map(|found| self.label(found)).collect();
         let mut unmarked = 0;
-        for found in after.iter().filter(|found| !self.needs_change(before, found)) {
+        for found in after.iter().filter(|found| !self.needs_change(found)) {
             let label = self.label(found);
             let was_drained = drained.contains(&label);
             if found.is_disabled_by_operator() {
@@ -191,7 +190,7 @@ impl DrainArgs {
     /// Reports the state that the node has after the changes.
     fn report(&self, before: &AddressInstances, instances: &[AddressInstance]) -> Result<(), Failure> {
         let unmarked = if self.undo { self.report_undo(before, instances) } else { 0 };
-        let left: Vec<_> = instances.iter().filter(|found| self.needs_change(before, found)).collect();
+        let left: Vec<_> = instances.iter().filter(|found| self.needs_change(found)).collect();
         let total = instances.len();
         let outcome = self.outcome();
         if !left.is_empty() {
@@ -205,8 +204,8 @@ impl DrainArgs {
         self.check_sources(instances)?;
         if unmarked > 0 {
             return Err(Failure::failed(format!(
-                "{unmarked} of {total} stay disabled without the mark of a drain. That comes from \
-                 `muster instance disable`, or from a drain before all members ran 0.10.0"
+                "{unmarked} of {total} stay disabled, because `muster instance disable` or an update has \
+                 disabled them, and not a drain"
             )));
         }
         let changed = instances.iter().filter(|found| found.instance.values.enabled == self.undo).count();
@@ -238,7 +237,7 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         )));
     }
     if arguments.dry_run {
-        for found in before.instances.iter().filter(|found| arguments.needs_change(&before, found)) {
+        for found in before.instances.iter().filter(|found| arguments.needs_change(found)) {
             let action = if arguments.undo { "end the drain of" } else { "disable" };
             let obstacle = if found.writable { "" } else { ", but you may not change that service" };
             print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));

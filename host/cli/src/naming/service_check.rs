@@ -11,12 +11,10 @@ use crate::plugin::warn_of_missing_checks;
 use crate::scope::ServiceArgs;
 use crate::{Failure, print_line, warn};
 use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
-use muster_command::service_client::{
-    Request, ServiceClient, lacks_own_check, with_replication, with_stored_metadata,
-};
+use muster_command::service_client::{Request, ServiceClient, with_replication, with_stored_metadata};
 use muster_core::check_timing;
 use muster_core::ids::DEFAULT_CLUSTER;
-use muster_core::readiness::{KEY_READINESS, Readiness};
+use muster_core::readiness::KEY_READINESS;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -120,39 +118,13 @@ impl CheckArgs {
     }
 
     /// Returns the check to save.
-    fn complete(
-        &self,
-        state: &ServiceContents,
-        check: &ClusterSettings,
-        supports_readiness: bool,
-    ) -> ClusterSettings {
-        let check = with_stored_metadata(state, &self.cluster, check, supports_readiness);
+    fn complete(&self, state: &ServiceContents, check: &ClusterSettings) -> ClusterSettings {
+        let check = with_stored_metadata(state, &self.cluster, check);
         match self.hide_failing {
             Some(hides) => check.with_hide_failing(hides),
             None => check,
         }
     }
-}
-
-/// Refuses `--readiness`, and warns that a first check lacks its defaults, while a member may be older.
-pub(super) fn check_without_readiness(
-    client: &ServiceClient<'_>,
-    state: &ServiceContents,
-    (cluster, check): (&str, &ClusterSettings),
-) -> Result<(), Failure> {
-    if check.readiness() != Readiness::Off {
-        return Err(Failure::failed(
-            "readiness in the check of a service needs 0.10.0 on all members; upgrade them",
-        ));
-    }
-    if lacks_own_check(state, cluster) && !check.checker.is_none() {
-        warn(format!(
-            "not all members are upgraded, so the check of {} holds back no new instance, and hides failing \
-             ones only with --hide-failing",
-            client.label()
-        ));
-    }
-    Ok(())
 }
 
 /// Warns if all instances of a service are in other service clusters.
@@ -188,11 +160,8 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
         let check = arguments.requested(&state)?;
         let may_lack_plugin = warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
         let validated = client.validate_check(cluster, &check.checker).await?;
-        if !validated.supports_readiness {
-            check_without_readiness(&client, &state, (cluster, &check))?;
-        }
-        let check = with_replication(&state, cluster, &check, validated.supports_readiness).unwrap_or(check);
-        let check = arguments.complete(&state, &check, validated.supports_readiness);
+        let check = with_replication(&state, cluster, &check).unwrap_or(check);
+        let check = arguments.complete(&state, &check);
         if preview.dry_run {
             if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
                 && preview.exit_code

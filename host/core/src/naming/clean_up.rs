@@ -77,24 +77,19 @@ impl Naming {
         while size < MAX_BATCH_ROWS
             && let Some(key) = self.clean_up.due.pop_first()
         {
-            if let Some(replacement) = self.replacement_of(&key, role) {
+            if let Some(replacement) = self.replacement_of(&key) {
                 size += size_in_rows(replacement.expected.as_ref().or(replacement.new.as_ref()));
                 batch.overlays.push(replacement);
                 self.clean_up.in_flight.push(key);
             }
         }
-        let may_expire = role.is_leader && role.is_upgraded && self.is_loaded();
+        let may_expire = role.is_leader && self.is_loaded();
         if let Some(cursor) = self.clean_up.expiry_cursor.take().filter(|_| may_expire) {
             self.clean_up.expiry_cursor = self.add_expired(now, cursor, size, &mut batch);
         }
         let rows = batch.overlays.len() + batch.services.len();
-        let commands = match rows {
-            0 => Vec::new(),
-            _ if role.is_upgraded => vec![Command::ReplaceUnchanged(Box::new(batch))],
-            // A deployment during the upgrade must still end its overrides.
-            _ => batch.overlays.into_iter().map(unconditional).collect(),
-        };
-        let writes = commands.into_iter().map(|command| BackgroundWrite { command, transitions: Vec::new() });
+        let command = (rows > 0).then(|| Command::ReplaceUnchanged(Box::new(batch)));
+        let writes = command.into_iter().map(|command| BackgroundWrite { command, transitions: Vec::new() });
         (writes.collect(), rows)
     }
 
@@ -103,7 +98,7 @@ impl Naming {
     }
 
     /// Returns the change that an overlay needs now, if any.
-    fn replacement_of(&self, key: &OverlayKey, role: GroupRole) -> Option<OverlayReplacement> {
+    fn replacement_of(&self, key: &OverlayKey) -> Option<OverlayReplacement> {
         let (service, id) = key;
         let current = self.stored_overlay(service, id)?;
         let replacement = |expected, new| OverlayReplacement {
@@ -119,7 +114,7 @@ impl Naming {
         let reduced =
             ends_overrides.then(|| self.overlay_without(service, id, &OverrideField::ALL)).flatten();
         let mut new = reduced.unwrap_or_else(|| current.clone());
-        new.drain.take_if(|_| role.is_upgraded && self.drains.is_ending(service, id));
+        new.drain.take_if(|_| self.drains.is_ending(service, id));
         (new != *current)
             .then(|| replacement(Some(current.clone()), Some(new).filter(|new| *new != Overlay::default())))
     }
@@ -157,9 +152,4 @@ impl Naming {
         }
         None
     }
-}
-
-/// Returns the closest command that the previous release can apply.
-fn unconditional(OverlayReplacement { service, metadata_id, new, .. }: OverlayReplacement) -> Command {
-    Command::SetOverlay { service, metadata_id, overlay: Some(new.unwrap_or_default()) }
 }

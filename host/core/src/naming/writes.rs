@@ -26,8 +26,6 @@ pub struct BackgroundWrite {
 pub struct GroupRole {
     /// Only the leader removes expired rows.
     pub is_leader: bool,
-    /// Whether every voter can apply the commands of this release.
-    pub is_upgraded: bool,
 }
 
 /// The writes of one kind that were taken since the start.
@@ -55,7 +53,7 @@ impl Naming {
     pub fn take_writes(&mut self, now: Millis, kind: WriteKind, role: GroupRole) -> Vec<BackgroundWrite> {
         let (writes, rows) = match kind {
             _ if !self.fitness.is_fresh() => (Vec::new(), 0),
-            WriteKind::Verdict => self.checks.take_verdicts(&self.registry, role.is_upgraded),
+            WriteKind::Verdict => self.checks.take_verdicts(&self.registry),
             WriteKind::CleanUp => self.take_clean_up(now, role),
         };
         let executor = &mut self.write_executors[kind as usize];

@@ -543,7 +543,7 @@ pub enum Command {
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
-    /// Like [`Self::FollowPrimary`], by the rules of [`v1`]. Build either with [`Self::for_primary`].
+    /// Like [`Self::FollowPrimary`], by the rules of [`v1`]. Only the logs of earlier releases have it.
     Primary {
         /// The service.
         service: ServiceKey,

@@ -1,6 +1,6 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
-use super::{Command, Reply, Row, RowChange, RowKey, Rows, remove};
+use super::{Reply, Row, RowChange, RowKey, Rows, remove};
 use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
@@ -11,17 +11,6 @@ use crate::time::Millis;
 use std::collections::BTreeSet;
 
 type Applied = (Reply, Vec<RowChange>);
-
-impl Command {
-    /// Returns the command for `op`. `is_upgraded` says whether every voter can apply the newest commands.
-    pub fn for_primary(service: ServiceKey, op: PrimaryOp, at: Millis, is_upgraded: bool) -> Self {
-        if is_upgraded {
-            Self::FollowPrimary { service, op, at }
-        } else {
-            Self::Primary { service, op: op.into(), at }
-        }
-    }
-}
 
 fn stored_record<R: Rows>(rows: &R, service: &ServiceKey) -> Result<Option<StoredRecord>, R::Error> {
     Ok(match rows.get(&RowKey::Primary(service.clone()))? {

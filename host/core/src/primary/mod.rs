@@ -68,9 +68,6 @@ pub struct RoleReport {
     pub awaits_others: bool,
     /// Whether the service declares a single primary, which its check would otherwise only imply.
     pub is_declared: bool,
-    /// Whether it is disabled. Only the rules of [`v1`] ask.
-    #[serde(skip)]
-    pub is_disabled: bool,
 }
 
 /// Returns a server without its service cluster.
@@ -254,6 +251,13 @@ impl PrimaryRecord {
         }
         self.exclude(|known| known.standing == Standing::Promoted);
         Ok(())
+    }
+
+    /// Returns the record as it would be after `report`.
+    pub(crate) fn after(&self, report: &RoleReport) -> Self {
+        let mut next = self.clone();
+        next.report(report, Millis(0));
+        next
     }
 
     /// Makes an empty record wait again for the servers without a verdict, if `report` has the first one of

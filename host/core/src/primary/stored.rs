@@ -1,9 +1,7 @@
-//! The two forms in which a record is stored, and the conversions between them.
+//! The two forms in which a record is stored, and the conversion of the older one.
 
 use super::v1::{self, PrimaryClaim};
-use super::{ClaimWait, PrimaryOp, PrimaryRecord, RecordedServer, RoleReport};
-use super::{ServerObservation, ServerRecord, Standing};
-use crate::time::Millis;
+use super::{PrimaryRecord, RecordedServer, ServerObservation, ServerRecord, Standing};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -11,7 +9,7 @@ use serde_json::Value;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, try_from = "Value")]
 pub enum StoredRecord {
-    /// One that follows the rules of [`v1`], until all members are upgraded.
+    /// One that follows the rules of [`v1`]. The first new command converts it.
     V1(v1::PrimaryRecord),
     /// One that follows the replication.
     V2(PrimaryRecord),
@@ -43,23 +41,6 @@ impl StoredRecord {
     pub fn restored(&self) -> Self {
         let PrimaryRecord { is_dormant, revision, .. } = self.clone().into();
         Self::V2(PrimaryRecord { is_dormant, revision, ..PrimaryRecord::default() })
-    }
-
-    pub(crate) fn wait_of(&self, server: &str) -> Option<ClaimWait> {
-        match self {
-            Self::V1(record) => record.wait_of(server),
-            Self::V2(record) => record.wait_of(server),
-        }
-    }
-
-    /// Returns the record as it would be after `report`.
-    pub(crate) fn after(&self, report: &RoleReport) -> PrimaryRecord {
-        let mut next = self.clone();
-        match &mut next {
-            Self::V1(record) => record.report(&report.into(), Millis(0)),
-            Self::V2(record) => record.report(report, Millis(0)),
-        }
-        next.into()
     }
 }
 
@@ -97,28 +78,5 @@ impl From<StoredRecord> for PrimaryRecord {
 impl From<v1::ServerObservation> for ServerObservation {
     fn from(v1::ServerObservation { role, is_passing, is_stale, .. }: v1::ServerObservation) -> Self {
         Self { role, is_passing, is_stale, ..Self::default() }
-    }
-}
-
-impl From<&RoleReport> for v1::RoleReport {
-    fn from(report: &RoleReport) -> Self {
-        let observation = report.observation.as_ref().map(|seen| v1::ServerObservation {
-            role: seen.role,
-            is_passing: seen.is_passing,
-            is_stale: seen.is_stale,
-            is_enabled: !report.is_disabled,
-        });
-        let RoleReport { revision, has_waited, is_unchecked, .. } = *report;
-        Self { server: report.server.clone(), revision, observation, has_waited, is_unchecked }
-    }
-}
-
-impl From<PrimaryOp> for v1::PrimaryOp {
-    fn from(op: PrimaryOp) -> Self {
-        match op {
-            PrimaryOp::Reconcile { passing } => Self::Start { passing },
-            PrimaryOp::Report(reports) => Self::Report(reports.iter().map(Into::into).collect()),
-            PrimaryOp::Choose(server) => Self::Choose(server),
-        }
     }
 }

@@ -46,7 +46,7 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
     /// The serial of the last version that was active without accepted differences when its review was
-    /// replaced. Only members of 0.9.0 act on it, but all must store the same row.
+    /// replaced. Nothing reads it, but members of 0.10.0 store it, and all rows must be equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unaccepted_serial: Option<u64>,
     /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.

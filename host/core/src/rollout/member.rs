@@ -173,20 +173,6 @@ pub enum RowProposal {
     Guarded(GuardedOp),
 }
 
-impl RowProposal {
-    /// Returns the change without its precondition, which members of the previous release cannot apply.
-    #[must_use]
-    pub fn unguarded(self) -> Self {
-        match self {
-            Self::Guarded(GuardedOp::OnCandidate { op, .. }) => Self::Rollout(op),
-            Self::Guarded(GuardedOp::Request { version, replaces, .. }) => {
-                Self::Version(VersionOp::Install { version, approved: None, replaces })
-            }
-            other => other,
-        }
-    }
-}
-
 /// The reason why a member and the row disagree, which only an operator can remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {

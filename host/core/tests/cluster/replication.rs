@@ -501,30 +501,3 @@ fn a_wrong_password_changes_no_list() {
         assert_next(world, 10 * MINUTE, &[&[A]], &[A, B, C]);
     });
 }
-
-#[test]
-fn an_upgrade_changes_no_list() {
-    for (is_for_readers, has_failed_over) in [(false, false), (false, true), (true, false), (true, true)] {
-        let mut world = World::new(0, CALM);
-        world.set_upgraded(false);
-        world.start_databases(true, is_for_readers);
-        let (mut primary, mut readers) = (A, &[A, B, C][..]);
-        if has_failed_over {
-            world.set_server(A, Stopped);
-            world.set_server(B, Writable);
-            world.wait(A_WHILE);
-            world.set_server(A, Writable);
-            world.wait(A_WHILE);
-            (primary, readers) = (B, &[B, C]);
-        }
-        assert_now(&mut world, &[primary], readers);
-        assert!(world.has_old_record());
-        world.set_upgraded(true);
-        assert_next(&mut world, A_WHILE, &[&[primary]], readers);
-        assert!(!world.has_old_record());
-
-        world.set_server(primary, Stopped);
-        world.set_server(C, Writable);
-        world.assert_writers_follow(C);
-    }
-}

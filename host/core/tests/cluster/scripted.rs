@@ -74,7 +74,7 @@ impl<const NODES: usize, L: Lists> Network<NODES, L> {
 
     /// Takes a batch of each kind from a node, and ends it. The first node leads.
     pub(crate) fn take_writes(&mut self, node: usize) -> Vec<BackgroundWrite> {
-        let role = GroupRole { is_leader: node == 0, is_upgraded: true };
+        let role = GroupRole { is_leader: node == 0 };
         let mut writes = Vec::new();
         for kind in WriteKind::ALL {
             writes.extend(self.step(node, |naming, now| naming.take_writes(now, kind, role)));

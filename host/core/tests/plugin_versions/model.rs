@@ -266,12 +266,16 @@ impl Cluster {
                 "a late result has undone an activation: {proposal:#?}"
             );
         }
-        match &proposal.clone().unguarded() {
-            RowProposal::Rollout(PluginOp::Pause { .. }) if !new.review.accepted => {
+        match proposal {
+            RowProposal::Rollout(PluginOp::Pause { .. })
+            | RowProposal::Guarded(GuardedOp::OnCandidate { op: PluginOp::Pause { .. }, .. })
+                if !new.review.accepted =>
+            {
                 self.unaccepted.extend(candidate)
             }
             RowProposal::Rollout(PluginOp::Accept { .. })
             | RowProposal::Version(VersionOp::Install { .. })
+            | RowProposal::Guarded(GuardedOp::Request { .. })
                 if !new.review.is_paused() =>
             {
                 self.unaccepted.retain(|version| Some(version) != candidate.as_ref());

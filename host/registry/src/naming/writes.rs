@@ -6,7 +6,6 @@ use muster_base::clock::Clock;
 use muster_base::log_limit::LogLimit;
 use muster_base::tasks::Tasks;
 use muster_core::naming::{BackgroundWrite, GroupRole, WriteKind};
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use muster_raft::{AuditContext, Store};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -77,7 +76,6 @@ impl WriteExecutor {
     fn role(&self) -> GroupRole {
         GroupRole {
             is_leader: self.store.status().leader.is_some_and(|leader| leader.id == self.store.node_id()),
-            is_upgraded: self.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok(),
         }
     }
 

@@ -8,8 +8,8 @@ use crate::plugins::PluginIdentity;
 use crate::registry::RolloutRegistry;
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
-use muster_core::persist::{Command, MAX_COMMAND_LEVEL};
-use muster_core::rollout::{PluginOp, Promotion, RowProposal, VersionOp};
+use muster_core::persist::Command;
+use muster_core::rollout::{PluginOp, RowProposal, VersionOp};
 use muster_raft::{AuditContext, ProposeError, Store};
 
 /// The actor recorded in the audit log for automatic rollout steps.
@@ -53,25 +53,14 @@ impl Proposal {
     }
 
     async fn write(&self, store: &Store) -> Result<(), ProposeError> {
-        let execute = async |change: RowProposal| {
-            let (kind, name) = self.identity.clone();
-            let command = match change {
-                RowProposal::Rollout(op) => Command::Plugin { kind, name, op },
-                RowProposal::Version(op) => Command::PluginVersions { kind, name, op: Box::new(op) },
-                RowProposal::Share(version) => {
-                    Command::SharePlugin { kind, name, version: Box::new(version) }
-                }
-                RowProposal::Guarded(op) => Command::GuardedPlugin { kind, name, op: Box::new(op) },
-            };
-            store.execute::<()>(command).await
+        let (kind, name) = self.identity.clone();
+        let command = match self.change.clone() {
+            RowProposal::Rollout(op) => Command::Plugin { kind, name, op },
+            RowProposal::Version(op) => Command::PluginVersions { kind, name, op: Box::new(op) },
+            RowProposal::Share(version) => Command::SharePlugin { kind, name, version: Box::new(version) },
+            RowProposal::Guarded(op) => Command::GuardedPlugin { kind, name, op: Box::new(op) },
         };
-        if let RowProposal::Rollout(PluginOp::Promote { serial, to: Promotion::Active }) = self.change {
-            // Unlike the promotion, this is still stored after the activation, where it stops the late pause
-            // of a member that is not upgraded.
-            execute(RowProposal::Rollout(PluginOp::Accept { serial })).await?;
-        }
-        let is_upgraded = store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok();
-        execute(if is_upgraded { self.change.clone() } else { self.change.clone().unguarded() }).await
+        store.execute::<()>(command).await
     }
 }
 

@@ -290,13 +290,7 @@ async fn start_tasks(
     let retrying_binder = binder.clone();
     stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
     if let Some(links) = links {
-        opinions::start(
-            &stages.work,
-            links.clone(),
-            naming.clone(),
-            parts.rollouts.clone(),
-            opinion_receiver,
-        );
+        opinions::start(&stages.work, links.clone(), naming.clone(), opinion_receiver);
     }
     naming::start_writes(&stages.work, &writes, naming, store, clock);
     Ok(())

@@ -9,7 +9,6 @@ mod names;
 use super::{SINGLE_PAGE, credentials, resources};
 use crate::node_api::NodeClient;
 use crate::{Failure, print_line, warn};
-use http::StatusCode;
 use muster_api::Route;
 use muster_api::access::{
     DeleteKey, DeleteUser, DemoteUser, GetSession, ListKeys, ListPermissions, ListRoles, ListUsers,
@@ -17,7 +16,6 @@ use muster_api::access::{
 };
 use muster_api::reasons::ErrorReason;
 use muster_base::escape;
-use muster_command::node_error::NodeError;
 use muster_core::access::{ADMINISTRATOR, Permission, Provider, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -301,14 +299,7 @@ pub(super) async fn remove_key(server: &NodeClient, name: &str) -> Result<(), Fa
         credentials::warn_of_absent_members(server).await;
         return Ok(());
     };
-    let is_missing = match &*failure.error {
-        // A node of 0.9.0 gives no reason, so its list must confirm it.
-        NodeError::Rejected { status: StatusCode::BAD_REQUEST, reason: None, .. } => {
-            server.call(&ListKeys {}).await.is_ok_and(|keys| keys.data.iter().all(|key| key.name != name))
-        }
-        error => matches!(error.reason(), Some(ErrorReason::ApiKeyNotFound { .. })),
-    };
-    if !is_missing {
+    if !matches!(failure.error.reason(), Some(ErrorReason::ApiKeyNotFound { .. })) {
         return Err(failure.into());
     }
     ensure_no_key(server, name).await?;

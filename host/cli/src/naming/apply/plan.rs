@@ -56,7 +56,6 @@ pub(super) fn plan(
     declared: &DeclaredService,
     current: Option<&ServiceContents>,
     stored_checkers: &BTreeSet<&str>,
-    supports_readiness: bool,
     prune: bool,
 ) -> Vec<Change> {
     let new = ServiceContents { ephemeral: declared.ephemeral, ..ServiceContents::default() };
@@ -82,10 +81,7 @@ pub(super) fn plan(
         details.extend(metadata_differences(&metadata, &merged(&metadata, &pairs(&check.metadata), false)));
         if !details.is_empty() {
             let action = if stored.is_some() { Action::Update } else { Action::Create };
-            let request = Request::replace_check(
-                cluster,
-                &with_stored_metadata(state, cluster, check, supports_readiness),
-            );
+            let request = Request::replace_check(cluster, &with_stored_metadata(state, cluster, check));
             changes.push(Change { action, kind: "check", name: Some(cluster.clone()), details, request });
         }
     }

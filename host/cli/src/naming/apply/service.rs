@@ -1,7 +1,6 @@
 //! The plan for one declared service.
 
 use super::plan::{self, Action, Change, Phase};
-use crate::naming::service_check::check_without_readiness;
 use crate::{Failure, warn};
 use muster_api::naming::ServiceContents;
 use muster_command::service_client::{ServiceClient, with_replication};
@@ -100,20 +99,15 @@ async fn plan_service(
         )));
     }
     let mut stored_checkers = BTreeSet::new();
-    let mut supports_readiness = true;
     let mut declared = declared.clone();
     let no_service = ServiceContents::default();
     let state = current.as_ref().unwrap_or(&no_service);
     for (cluster, check) in &mut declared.checks {
         let invalid = |reason| Failure::failed(format!("check of cluster {cluster}: {reason}"));
         let mut validated = client.validate_check(cluster, &check.checker).await.map_err(invalid)?;
-        if let Some(completed) = with_replication(state, cluster, check, validated.supports_readiness) {
+        if let Some(completed) = with_replication(state, cluster, check) {
             *check = completed;
             validated = client.validate_check(cluster, &check.checker).await.map_err(invalid)?;
-        }
-        if !validated.supports_readiness {
-            supports_readiness = false;
-            check_without_readiness(client, state, (cluster, check))?;
         }
         if validated.stored {
             stored_checkers.insert(cluster.clone());
@@ -124,6 +118,6 @@ async fn plan_service(
         }
     }
     let stored_checkers = stored_checkers.iter().map(String::as_str).collect();
-    let changes = plan::plan(&declared, current.as_ref(), &stored_checkers, supports_readiness, prune);
+    let changes = plan::plan(&declared, current.as_ref(), &stored_checkers, prune);
     Ok((current, changes))
 }

@@ -60,14 +60,7 @@ pub enum UnsavedResult {
     /// The logins have ended.
     Dismissal(Dismissal),
     /// The groups have changed, or were never stored.
-    Groups {
-        /// The account of one of the person's logins.
-        account: String,
-        /// The row to store.
-        membership: Membership,
-        /// The groups that the stored row has, and this one lacks.
-        lost: Vec<String>,
-    },
+    Groups(Membership),
 }
 
 #[derive(Debug, Default)]
@@ -119,9 +112,7 @@ impl WatchedPerson {
         if stored.is_some_and(|stored| stored.groups == latest.groups && Some(stored.at) > self.outdated_at) {
             return None;
         }
-        let lost = stored.iter().flat_map(|stored| &stored.groups).filter(|old| !latest.groups.contains(old));
-        let lost = lost.cloned().collect();
-        Some(UnsavedResult::Groups { account: self.account.clone(), membership: latest.clone(), lost })
+        Some(UnsavedResult::Groups(latest.clone()))
     }
 }
 

@@ -38,7 +38,7 @@ fn check(logins: &mut OpenLogins, second: u64, groups: &str) -> bool {
 
 /// Stores the unsaved groups, and returns the row.
 fn save(logins: &mut OpenLogins) -> Option<Membership> {
-    let UnsavedResult::Groups { membership, .. } = logins.unsaved().pop()? else { panic!("a dismissal") };
+    let UnsavedResult::Groups(membership) = logins.unsaved().pop()? else { panic!("a dismissal") };
     logins.insert_row(membership.clone());
     Some(membership)
 }
@@ -52,7 +52,7 @@ fn a_person_is_checked_every_five_minutes_and_only_changes_are_stored() {
     assert!(save(&mut logins).is_none() && !is_due(&logins, 599));
     assert!(check(&mut logins, 600, "dev sales"));
     assert_eq!(logins.groups_of(&token), ["dev", "sales"]);
-    assert!(matches!(&logins.unsaved()[..], [UnsavedResult::Groups { lost, .. }] if lost == &["ops"]));
+    assert!(matches!(&logins.unsaved()[..], [UnsavedResult::Groups(row)] if row.groups == ["dev", "sales"]));
     assert!(save(&mut logins).is_some() && save(&mut logins).is_none());
 }
 

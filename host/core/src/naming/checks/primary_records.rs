@@ -22,8 +22,8 @@ const ABSENCE_GRACE: Millis = Millis::from_secs(1);
 /// A record, and what this member adds to it.
 #[derive(Debug)]
 pub(super) struct LocalRecord {
-    pub stored: StoredRecord,
-    /// `stored`, in the form that lists and probes read.
+    /// Whether the row still has the form of 0.9.0, and must be converted.
+    is_legacy: bool,
     pub record: Arc<PrimaryRecord>,
     /// When this member learnt of each wait. After a restart, they begin again.
     waits: BTreeMap<String, (ClaimWait, Millis)>,
@@ -97,7 +97,8 @@ impl HealthChecks {
         stored: Option<StoredRecord>,
     ) {
         let previous = self.primaries.by_service.remove(service.key);
-        let record = stored.clone().map(|stored| Arc::new(PrimaryRecord::from(stored)));
+        let is_legacy = matches!(stored, Some(StoredRecord::V1(_)));
+        let record = stored.map(|stored| Arc::new(PrimaryRecord::from(stored)));
         // A new record lacks the servers whose first verdict has crossed its creation.
         let pair = previous.as_ref().map(|local| &*local.record).zip(record.as_deref());
         let publications = service.entry.into_iter().flat_map(|entry| entry.sorted());
@@ -108,7 +109,7 @@ impl HealthChecks {
         for id in changed.filter_map(|(_, target)| target).collect::<Vec<_>>() {
             self.probe_now(now, id);
         }
-        let Some((stored, record)) = stored.zip(record) else { return };
+        let Some(record) = record else { return };
         let former = previous.as_ref().and_then(|local| local.record.primary()).map(|one| &one.server);
         let primary = record.primary().map(|one| &one.server);
         if let Some(former) = former.filter(|former| Some(*former) != primary) {
@@ -117,13 +118,13 @@ impl HealthChecks {
         let (waits, absent_since, mut doubts) =
             previous.map(|local| (local.waits, local.absent_since, local.doubts)).unwrap_or_default();
         let wait_since = |server: &String| {
-            let wait = stored.wait_of(server)?;
+            let wait = record.wait_of(server)?;
             let known = waits.get(server).filter(|(known, _)| *known == wait);
             Some((server.clone(), known.copied().unwrap_or((wait, now))))
         };
         let waits = record.servers().keys().filter_map(wait_since).collect();
         doubts.retain(|server| record.admits(server));
-        let local = LocalRecord { stored, record, waits, absent_since, doubts };
+        let local = LocalRecord { is_legacy, record, waits, absent_since, doubts };
         self.primaries.by_service.insert(service.key.clone(), local);
         self.primaries.due.insert(service.key.clone());
     }
@@ -146,7 +147,7 @@ impl HealthChecks {
     /// Returns whether the record of a service has to be created, converted or removed.
     pub(super) fn needs_reconciling(&self, service: ServiceView<'_>) -> bool {
         match self.primaries.by_service.get(service.key) {
-            Some(local) => matches!(local.stored, StoredRecord::V1(_)) || !records_primary(service),
+            Some(local) => local.is_legacy || !records_primary(service),
             None => records_primary(service),
         }
     }

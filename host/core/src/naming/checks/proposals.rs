@@ -5,7 +5,6 @@ use super::pending::{PendingHealth, PendingRow};
 use super::primary_records::passing_with_role;
 use crate::audit::{self, ResourceChange};
 use crate::check_state::{CheckUpdate, Revisions};
-use crate::facts;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
 use crate::naming::MAX_STEP_ITEMS;
@@ -132,10 +131,10 @@ impl Batch {
         self.edits.entry((service, edit)).or_default().push((id.to_owned(), Some(transition)));
     }
 
-    fn into_writes(self, date: Millis, is_upgraded: bool) -> Vec<BackgroundWrite> {
+    fn into_writes(self, date: Millis) -> Vec<BackgroundWrite> {
         let mut writes = Vec::new();
         let mut write = |command, transitions| writes.push(BackgroundWrite { command, transitions });
-        let primary = |service, op| Command::for_primary(service, op, date, is_upgraded);
+        let primary = |service, op| Command::FollowPrimary { service, op, at: date };
         for (service, passing) in self.new_primaries {
             write(primary(service, PrimaryOp::Reconcile { passing }), Vec::new());
         }
@@ -177,20 +176,13 @@ impl HealthChecks {
     }
 
     /// Returns the writes for the oldest pending results, and the number of their rows.
-    pub(in crate::naming) fn take_verdicts(
-        &mut self,
-        registry: &Registry,
-        is_upgraded: bool,
-    ) -> (Vec<BackgroundWrite>, usize) {
+    pub(in crate::naming) fn take_verdicts(&mut self, registry: &Registry) -> (Vec<BackgroundWrite>, usize) {
         let mut batch = Batch::default();
         while batch.new_primaries.len() < MAX_BATCH_SERVICES
             && let Some(service) = self.pending.new_primaries.pop_first()
         {
             let view = registry.view(&service);
-            // The old command can only create the record that a service declares.
-            let is_declared = view.metadata.is_some_and(|one| facts::declares_single_primary(&one.metadata));
-            let is_possible = is_upgraded || (is_declared && self.primary_record(&service).is_none());
-            if is_possible && self.needs_reconciling(view) {
+            if self.needs_reconciling(view) {
                 let passing = passing_with_role(view);
                 batch.new_primaries.insert(service, passing);
             }
@@ -203,7 +195,7 @@ impl HealthChecks {
             has_room.then(|| batch.add(registry.view(service), record, id, row))
         });
         let rows = rows + batch.new_primaries.len();
-        (batch.into_writes(self.date, is_upgraded), rows)
+        (batch.into_writes(self.date), rows)
     }
 
     pub(in crate::naming) fn finish_verdicts(&mut self, now: Millis, is_committed: bool) {

@@ -6,7 +6,7 @@ use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::facts::{self, REPLICA, ROLE};
 use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
-use crate::primary::{REPLICATION_FACTS, RoleReport, ServerObservation, ServerRecord, StoredRecord};
+use crate::primary::{REPLICATION_FACTS, RoleReport, ServerObservation, ServerRecord};
 use crate::roles::{self, Role};
 use crate::time::Millis;
 
@@ -22,7 +22,6 @@ impl LocalRecord {
             observation: Some(observation),
             awaits_others: lacks_servers(&self.record, subject.service, &server),
             is_declared: subject.expects_single_primary(),
-            is_disabled: !subject.is_enabled(),
             server,
             ..RoleReport::default()
         }
@@ -41,7 +40,7 @@ impl LocalRecord {
         let observation = ServerObservation::of(verdict, true);
         let known = self.record.servers().get(&server);
         let is_known = known.is_some_and(|known| known.observation == observation);
-        let next = (!is_known).then(|| self.stored.after(&self.report_of(subject, observation)));
+        let next = (!is_known).then(|| self.record.after(&self.report_of(subject, observation)));
         let next = next.as_ref().unwrap_or(&self.record);
         if next.servers().get(&server).and_then(ServerRecord::role) == Some(Role::Replica) {
             mark_as_replica(verdict);
@@ -134,14 +133,13 @@ impl HealthChecks {
         let is_news = known.is_none_or(|known| known.observation != observation)
             || has_waited
             || record.primary().is_some_and(|primary| primary.server == server)
-            || (record.is_dormant() && subject.expects_single_primary())
-            || matches!(local.stored, StoredRecord::V1(_));
+            || (record.is_dormant() && subject.expects_single_primary());
         if !is_news && self.cut_off_since.is_none() {
             return;
         }
         let report =
             RoleReport { revision, is_confirmed, has_waited, ..local.report_of(subject, observation) };
-        let next = local.stored.after(&report);
+        let next = record.after(&report);
         if is_confirmed {
             self.update_doubts(now, (id, subject), [&record, &next]);
         }

@@ -44,11 +44,6 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Returns whether it is enabled, with its overlay applied.
-    pub(super) fn is_enabled(self) -> bool {
-        self.overlay().and_then(|overlay| overlay.enabled).unwrap_or(self.instance.enabled)
-    }
-
     /// Returns whether its metadata shows a warning.
     pub(super) fn shows_warning(self) -> bool {
         self.overlay().is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some())

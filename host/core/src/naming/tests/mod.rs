@@ -56,7 +56,7 @@ impl TestNode {
             naming: Naming::new(options),
             rows: MemoryRows::default(),
             drops_proposals: false,
-            role: GroupRole { is_leader: true, is_upgraded: true },
+            role: GroupRole { is_leader: true },
             now: Millis(0),
             pushes: vec![],
             probes: vec![],
@@ -600,16 +600,15 @@ fn overrides_end_when_the_last_client_of_their_instance_deregisters() {
 }
 
 #[test]
-fn overrides_end_during_an_upgrade_but_rows_expire_only_after_it_and_at_the_leader() {
+fn only_the_leader_removes_expired_rows() {
     let mut node = node();
-    node.role.is_upgraded = false;
     node.register(at(80));
     let overlay = Some(Overlay { weight: Some(5.0), ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
-    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
-    for (is_leader, is_upgraded) in [(true, false), (false, true), (true, true)] {
-        assert_eq!(Vec::from_iter(node.rows.0.values()), [&Row::Overlay(Overlay::default())]);
-        node.role = GroupRole { is_leader, is_upgraded };
+    node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));
+    for is_leader in [false, true] {
+        assert_eq!(node.rows.0.len(), 1);
+        node.role = GroupRole { is_leader };
         node.run_to(node.now.0 + 130_000);
     }
     assert_eq!(node.rows.0.len(), 0);

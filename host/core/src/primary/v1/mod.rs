@@ -1,7 +1,7 @@
 //! The rules of the recorded primary in 0.9.0, which know only roles.
 //!
-//! They are the effect of [`Command::Primary`](crate::persist::Command::Primary), which is proposed until all
-//! members are upgraded, and may be replayed from a log. **Never change them.**
+//! They are the effect of [`Command::Primary`](crate::persist::Command::Primary), which may be replayed from
+//! a log. **Never change them.**
 
 mod server;
 #[cfg(test)]
@@ -9,15 +9,12 @@ mod tests;
 
 pub use server::{PrimaryClaim, ServerObservation, ServerRecord};
 
-use super::{ClaimWait, MAX_SERVERS, NotWritable, PROMOTION_WINDOW, RecordedServer, address_of};
+use super::{MAX_SERVERS, NotWritable, RecordedServer, address_of};
 use crate::roles::Role;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The time for which the recorded server may be a replica before any writable server replaces it. A MySQL
-/// primary is read-only for a moment after every restart.
-pub const DEMOTION_GRACE: Millis = Millis::from_secs(60);
 /// Number of excluded servers that a record remembers after they have left.
 const MAX_DEPARTED: usize = 32;
 
@@ -46,7 +43,7 @@ pub struct RoleReport {
     pub revision: u64,
     /// `None` if the server is no longer registered or checked.
     pub observation: Option<ServerObservation>,
-    /// Whether its [wait](PrimaryRecord::wait_of) is over.
+    /// Whether it has been promoted for five minutes, or is recorded and has been a replica for one.
     pub has_waited: bool,
     /// Whether it is registered, but its check was removed.
     pub is_unchecked: bool,
@@ -117,21 +114,6 @@ impl PrimaryRecord {
     /// Returns the number that changes with everything that is recorded of a server; 0 if nothing is.
     pub fn revision_of(&self, server: &str) -> u64 {
         self.servers.get(server).map_or(0, |known| known.revision)
-    }
-
-    /// Returns the time after which the claim of a server changes, if nothing else happens.
-    pub fn wait_of(&self, server: &str) -> Option<ClaimWait> {
-        let known = self.servers.get(server)?;
-        let is_replica = known.observation.role == Some(Role::Replica) && !known.observation.is_stale;
-        match known.claim {
-            PrimaryClaim::Promoted => {
-                Some(ClaimWait { revision: known.claim_revision, duration: PROMOTION_WINDOW })
-            }
-            PrimaryClaim::Replica if is_replica && self.is_recorded(server) => {
-                Some(ClaimWait { revision: known.revision, duration: DEMOTION_GRACE })
-            }
-            _ => None,
-        }
     }
 
     /// Applies a report, and moves the record if the rules say so. `at` is the date.

@@ -17,7 +17,7 @@ pub enum PrimaryClaim {
     Excluded,
     /// It has the record, and its last known role is primary.
     Recorded,
-    /// It has the record, and has been a replica for [`DEMOTION_GRACE`](super::DEMOTION_GRACE).
+    /// It has the record, and has been a replica for a minute.
     Demoted,
     /// It got writers when the record was created. It keeps them until one such server is left or is chosen.
     Inherited,

@@ -200,7 +200,7 @@ impl Cluster {
 
     fn take_writes(&mut self) {
         for (node, kind) in std::mem::take(&mut self.idle) {
-            let role = GroupRole { is_leader: node == LEADER, is_upgraded: true };
+            let role = GroupRole { is_leader: node == LEADER };
             let writes = self.network.step(node, |naming, now| naming.take_writes(now, kind, role));
             assert!(writes.is_empty() || self.isolated != Some(node), "it proposes {writes:?} alone");
             self.queue.extend(writes.into_iter().map(|write| (Some((node, kind)), write.command)));

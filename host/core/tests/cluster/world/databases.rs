@@ -8,9 +8,9 @@ use super::writers::Writers;
 use super::{Event, InjectedBug, World};
 use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::naming::{Naming, ProbeJob, ProbeReport, TargetId};
-use muster_core::persist::{Command, Row, RowKey};
+use muster_core::persist::Command;
 use muster_core::plugin::{Outcome, Verdict};
-use muster_core::primary::{PrimaryOp, StoredRecord};
+use muster_core::primary::PrimaryOp;
 use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
 use muster_core::{Instance, Millis, ServiceKey};
 use std::cmp::Reverse;
@@ -62,7 +62,6 @@ pub(super) struct Databases {
     pub(super) replication: Replication,
     /// Whether the check lets only `read_only` decide the role.
     pub(super) has_two_masters: bool,
-    pub(super) has_old_member: bool,
 }
 
 pub(super) fn orders_db() -> ServiceKey {
@@ -93,8 +92,7 @@ impl World {
     /// Creates that service without servers.
     pub(crate) fn prepare_replication(&mut self, ids: Ids, passes_replicas: bool) {
         self.databases.replication.ids = ids;
-        self.databases.has_old_member = self.has_bug(InjectedBug::IgnoresReplication);
-        self.create_database_service(self.databases.has_old_member, passes_replicas);
+        self.create_database_service(false, passes_replicas);
     }
 
     fn create_database_service(&mut self, has_single_primary: bool, passes_replicas: bool) {
@@ -175,21 +173,7 @@ impl World {
 
     fn record_server(&mut self, port: u16) {
         let op = PrimaryOp::Choose(server_at(port).metadata_id());
-        self.administer(&Command::for_primary(
-            orders_db(),
-            op,
-            self.millis(0),
-            !self.databases.has_old_member,
-        ));
-    }
-
-    pub(crate) fn set_upgraded(&mut self, is_upgraded: bool) {
-        self.databases.has_old_member = !is_upgraded;
-    }
-
-    pub(crate) fn has_old_record(&self) -> bool {
-        let row = self.durable.rows.0.get(&RowKey::Primary(orders_db()));
-        matches!(row, Some(Row::Primary(record)) if matches!(**record, StoredRecord::V1(_)))
+        self.administer(&Command::FollowPrimary { service: orders_db(), op, at: self.millis(0) });
     }
 
     pub(crate) fn expect_two_masters(&mut self) {

@@ -151,7 +151,7 @@ pub(crate) enum InjectedBug {
     PrefersTheFirstServer,
     /// No result of a probe is stored once the first primary has gone.
     DropsPromotions,
-    /// The record keeps the rules of 0.9.0, which know only roles.
+    /// Probes report only roles, and none of the facts about the replication.
     IgnoresReplication,
     /// The state of a service is that of an earlier list.
     KeepsAnOldState,

@@ -2,9 +2,9 @@
 //!
 //! Every primary takes a write each second, and a replica copies the history of its source.
 
-use super::World;
 use super::databases::Server;
 use super::invariants::{Invariant, assert_invariant};
+use super::{InjectedBug, World};
 use std::collections::BTreeMap;
 
 /// Time without faults of the members within which all servers are probed, and the lists follow.
@@ -140,7 +140,8 @@ impl World {
     /// Returns the facts about replication that a check reports of a server that responds.
     pub(super) fn replication_facts(&self, port: u16, is_writable: bool) -> Vec<(&'static str, String)> {
         let Replication { ids, data, .. } = &self.databases.replication;
-        let Some(own) = data.get(&port).filter(|_| *ids != Ids::None) else { return Vec::new() };
+        let is_reported = *ids != Ids::None && !self.has_bug(InjectedBug::IgnoresReplication);
+        let Some(own) = data.get(&port).filter(|_| is_reported) else { return Vec::new() };
         let name = |number: u64| format!("{number}/");
         let id = |one: &Data| name(if *ids == Ids::OfServers { one.id.into() } else { one.timeline });
         let source = self.stream_of(port).and_then(|source| data.get(&source));

@@ -50,8 +50,7 @@ impl World {
 
     fn take_batch(&mut self, event: WriteEvent) {
         let WriteEvent { node, kind, .. } = event;
-        let role =
-            GroupRole { is_leader: self.leader() == Some(node), is_upgraded: !self.databases.has_old_member };
+        let role = GroupRole { is_leader: self.leader() == Some(node) };
         let writes = self.step(node, |naming, now| naming.take_writes(now, kind, role)).unwrap_or_default();
         let mut batch: Vec<_> = writes.into_iter().map(|write| write.command).collect();
         if batch.is_empty() {

@@ -8,10 +8,7 @@ use muster_core::readiness::{KEY_READINESS, Readiness};
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
 
 /// Checks that the options of a binding would take effect.
-pub(crate) fn admit_binding(call: &Call<'_>, check: &BoundCheck) -> Result<(), ApiError> {
-    if check.settings.hide_failing().is_some() {
-        require_upgrade(call, "hideFailing")?;
-    }
+pub(crate) fn admit_binding(check: &BoundCheck) -> Result<(), ApiError> {
     let options = [
         ("readiness", check.readiness),
         ("hideFailing", check.settings.hides_failing()),
@@ -35,22 +32,11 @@ pub(crate) fn admit_cluster(
         && stored.map(ClusterSettings::readiness) != Some(settings.readiness())
     {
         admit(KEY_READINESS, &settings.checker)?;
-        require_upgrade(call, KEY_READINESS)?;
     }
     if !settings.hides_failing() || stored.is_some_and(ClusterSettings::hides_failing) {
         return Ok(());
     }
     admit(KEY_HIDE_FAILING, &settings.checker)
-}
-
-/// An older member would ignore the option, and give its clients other lists.
-fn require_upgrade(call: &Call<'_>, option: &str) -> Result<(), ApiError> {
-    if call.app.naming.is_cluster_upgraded() {
-        return Ok(());
-    }
-    Err(ApiError::illegal(format!(
-        "{option}: needs 0.10.0 on all members; upgrade them, or leave this option off"
-    )))
 }
 
 fn admit(option: &str, checker: &CheckerSettings) -> Result<(), ApiError> {

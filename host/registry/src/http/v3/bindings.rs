@@ -124,7 +124,7 @@ async fn parse(
     if check.protect_threshold.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
         return Err(ApiError::illegal("protectThreshold: must be from 0 to 1"));
     }
-    let (checker, mut warnings) =
+    let (checker, warnings) =
         checker::parse(call, &json!(check.health_checker).to_string(), checker_of(stored.as_ref())).await?;
     let settings = ClusterSettings { checker, metadata, ..ClusterSettings::default() }.with_port(check.port);
     let bound = BoundCheck {
@@ -134,17 +134,13 @@ async fn parse(
         readiness: false,
         protect_threshold: check.protect_threshold.map(|share| share as f32),
     };
-    let is_upgraded = call.app.naming.is_cluster_upgraded();
     let stored = stored.and_then(|row| row.check).filter(|stored| !stored.settings.checker.is_none());
     let is_first = stored.is_none() && !bound.settings.checker.is_none();
-    if is_first && !is_upgraded && check.readiness.is_none() {
-        warnings.push("until all members are upgraded, only --readiness holds back new instances".into());
-    }
     let defaults =
         BoundCheck { settings: bound.settings.clone().with_default_options(), ..BoundCheck::default() };
-    let replaced = stored.as_ref().or((is_first && is_upgraded).then_some(&defaults));
+    let replaced = stored.as_ref().or(is_first.then_some(&defaults));
     let bound = bound.with_options(check.readiness, check.hide_failing, replaced);
-    check_options::admit_binding(call, &bound)?;
+    check_options::admit_binding(&bound)?;
     Ok((bound, warnings))
 }
 

@@ -31,7 +31,7 @@ async fn choose(call: &Call<'_>) -> HttpResult {
     let chosen = instance::find(call, &key)?;
     let op = PrimaryOp::Choose(chosen.metadata_id());
     let naming = &call.app.naming;
-    let command = Command::for_primary(key, op, call.app.clock.date(), naming.is_cluster_upgraded());
+    let command = Command::FollowPrimary { service: key, op, at: call.app.clock.date() };
     let outcome =
         if chosen.enabled { naming.propose(command).await? } else { ChoosePrimaryOutcome::Conflict };
     match outcome {

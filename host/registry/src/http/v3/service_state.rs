@@ -197,11 +197,7 @@ async fn validate_check(call: &Call<'_>) -> Result<ValidatedCheck, ApiError> {
     let stored = metadata.as_ref().and_then(|metadata| metadata.clusters.get(forms::cluster(call)));
     let stored = stored.map(|settings| &settings.checker);
     let (parsed, warnings) = service::parse_checker(call, stored).await?;
-    Ok(ValidatedCheck {
-        stored: stored == Some(&parsed),
-        supports_readiness: call.app.naming.is_cluster_upgraded(),
-        warnings,
-    })
+    Ok(ValidatedCheck { stored: stored == Some(&parsed), supports_readiness: true, warnings })
 }
 
 /// Removes the stored settings of a service cluster, so that its named or default check applies again.

@@ -26,13 +26,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Time until a refusal is final in a cluster. A pass that the caller has seen may still be on its way here.
 const REPLICATION_GRACE: Millis = Millis::from_secs(1);
 
-/// What the attempts of a drain have done so far.
-#[derive(Default)]
-struct DrainProgress {
-    is_committed: bool,
-    /// The instances that they have found, by `ip:port:cluster`.
-    seen: BTreeSet<(ServiceKey, String)>,
-}
+/// The instances that the attempts of a drain have found, by `ip:port:cluster`.
+type SeenInstances = BTreeSet<(ServiceKey, String)>;
 
 pub(super) async fn run(call: &Call<'_>) -> HttpResult {
     let DrainAddress { ip, port, namespace_id, force } = call.parse()?;
@@ -50,15 +45,14 @@ pub(super) async fn run(call: &Call<'_>) -> HttpResult {
 async fn drain(call: &Call<'_>, host: &Host, force: bool) -> Result<HostState, ApiError> {
     let started = call.app.clock.now();
     let mut effect = "nothing was disabled";
-    let mut progress = DrainProgress::default();
+    let mut seen = SeenInstances::new();
     loop {
         let elapsed = call.app.clock.now().since(started);
-        let outcome = match attempt(call, host, force, &mut progress).await {
+        let outcome = match attempt(call, host, force, &mut seen).await {
             Ok(ControlFlow::Break(state)) => return Ok(state),
             Ok(ControlFlow::Continue(outcome)) => outcome,
             Err(error) => error.into(),
         };
-        progress.is_committed |= matches!(outcome, DrainOutcome::Committed);
         if !matches!(outcome, DrainOutcome::Refused(_)) {
             effect = "the drain may have disabled only some instances";
         }
@@ -91,19 +85,17 @@ async fn attempt(
     call: &Call<'_>,
     host: &Host,
     force: bool,
-    progress: &mut DrainProgress,
+    seen: &mut SeenInstances,
 ) -> Result<ControlFlow<HostState, DrainOutcome>, ApiError> {
     let naming = &call.app.naming;
     naming.read_barrier().await?;
     let state = host.state_for(call).await?;
     let commands = state.drain_commands(call.app);
-    // The leader may not know yet that all members are upgraded, and then sets no marks.
-    let is_disabled = progress.is_committed && state.targets(AddressInstance::needs_drain).next().is_none();
     let listed: BTreeSet<_> = state.targets(|_| true).collect();
-    progress.seen.extend(listed.iter().cloned());
-    if commands.is_empty() || is_disabled {
+    seen.extend(listed.iter().cloned());
+    if commands.is_empty() {
         // No member may have seen such an address leave with its mark, which the next process would get.
-        for (service, id) in progress.seen.difference(&listed).cloned() {
+        for (service, id) in seen.difference(&listed).cloned() {
             naming.end_drain(service, id).await?;
         }
         return Ok(ControlFlow::Break(state));

@@ -157,21 +157,9 @@ impl HostState {
 
     /// Returns the writes that a drain still has to make.
     pub(super) fn drain_commands(&self, app: &NamingApi) -> Vec<Command> {
-        if app.naming.is_cluster_upgraded() {
-            // A disabled instance gets the mark too, or an update of its weight would enable it.
-            let at = app.clock.date();
-            let unmarked = self.targets(|found| !found.is_drained() && !found.is_copied());
-            return unmarked
-                .map(|(service, metadata_id)| Command::Drain { service, metadata_id, at })
-                .collect();
-        }
-        let disable = |(service, metadata_id)| Command::PatchOverlay {
-            service,
-            metadata_id,
-            enabled: Some(false),
-            weight: None,
-            metadata: None,
-        };
-        self.targets(AddressInstance::needs_drain).map(disable).collect()
+        // A disabled instance gets the mark too, or an update of its weight would enable it.
+        let at = app.clock.date();
+        let unmarked = self.targets(|found| !found.is_drained() && !found.is_copied());
+        unmarked.map(|(service, metadata_id)| Command::Drain { service, metadata_id, at }).collect()
     }
 }

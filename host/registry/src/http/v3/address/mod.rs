@@ -35,7 +35,7 @@ async fn list(call: &Call<'_>) -> HttpResult {
         complete,
         instances: state.instances,
         drain_refusals: state.refusals,
-        marks_drains: call.app.naming.is_cluster_upgraded(),
+        marks_drains: true,
     };
     long_reply::json(call, list.instances.len(), reply::enveloped(list)).await
 }
