@@ -7,7 +7,7 @@ from .commands import ROOT, TARGET, run
 from .programs import Totals
 
 # The rolling-upgrade drill starts from this commit.
-LAST_RELEASE = "b7e20847"
+LAST_RELEASE = "b0af70af"
 BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
 UPGRADE_PROGRAMS = ("clients", "conformance", "cluster", "primary", "production")
 

@@ -103,5 +103,5 @@ async fn a_member_older_than_the_previous_release_is_refused_on_both_sides() {
         let found = timeout(Duration::from_secs(60), Box::pin(connect(claim.clone()))).await;
         assert_eq!(found.unwrap(), expected, "{claim}");
     }
-    assert!(ConnectFailure::OlderRelease.to_string().contains("upgrade all members to 0.9.0 first"));
+    assert!(ConnectFailure::OlderRelease.to_string().contains("upgrade all members to 0.10.0 first"));
 }

@@ -120,8 +120,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] =
-    &["Drain", "EndDrain", "EndEvacuation", "Evacuate", "FollowPrimary", "GuardedPlugin", "ReplaceUnchanged"];
+const NEWEST_COMMANDS: &[&str] = &[];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -184,7 +183,6 @@ mod tests {
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
     use muster_core::persist::AuditedCommand;
-    use muster_core::sites::{Evacuation, EvacuationScope};
 
     fn entry() -> AuditEntry {
         AuditEntry {
@@ -222,41 +220,14 @@ mod tests {
     fn commands_of_the_previous_release_need_no_upgraded_cluster() {
         let delete_user = Box::new(AccessCommand::DeleteUser { name: "amy".into() });
         let service = ServiceKey::new("", "", "orders-db");
-        let op = muster_core::primary::v1::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
-        let choose_primary = Command::Primary { service, op, at: Millis(1) };
+        let op = muster_core::primary::PrimaryOp::Choose("127.0.0.1:3306:DEFAULT".into());
+        let choose_primary = Command::FollowPrimary { service, op, at: Millis(1) };
         for command in [register(1.0), Command::AccessKeepingRoles(delete_user), choose_primary] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
         }
-    }
-
-    #[test]
-    fn the_newest_commands_need_an_upgraded_cluster() {
-        let service = || ServiceKey::new("", "", "orders");
-        let drain = Command::Drain { service: service(), metadata_id: "a".into(), at: Millis(1) };
-        let end = Command::EndDrain { service: service(), metadata_id: "a".into(), at: Millis(1) };
-        let audited = AuditedCommand { entry: entry(), command: Some(drain.clone()) };
-        let op = muster_core::primary::PrimaryOp::Choose("a".into());
-        let choose = Command::FollowPrimary { service: service(), op, at: Millis(1) };
-        let scope =
-            EvacuationScope { namespace: "prod".into(), group: "*".into(), services: vec!["*".into()] };
-        let evacuate =
-            Command::Evacuate(Box::new(Evacuation { scope: scope.clone(), since: Millis(1), user: None }));
-        let undo = Command::EndEvacuation(Box::new(scope));
-        for command in [drain, end, choose, evacuate, undo, Command::Audited(Box::new(audited))] {
-            assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
-        }
-    }
-
-    #[test]
-    fn a_guarded_change_of_a_plugin_needs_an_upgraded_cluster() {
-        use muster_core::rollout::{GuardedOp, PluginOp};
-        let op = Box::new(GuardedOp::OnCandidate { serial: 1, op: PluginOp::Accept { serial: 1 } });
-        let kind = muster_core::plugin::PluginKind::HealthCheck;
-        let command = Command::GuardedPlugin { kind, name: "ping".into(), op };
-        assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
     }
 
     #[test]

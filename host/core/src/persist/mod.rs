@@ -580,11 +580,11 @@ pub enum Command {
 
 /// The command level of this release.
 /// A command that the previous release cannot apply waits until every voter has it.
-pub const MAX_COMMAND_LEVEL: u32 = 15;
+pub const MAX_COMMAND_LEVEL: u32 = 16;
 /// The command level of the previous release. Members with a lower one are refused.
-pub const MIN_COMMAND_LEVEL: u32 = 14;
+pub const MIN_COMMAND_LEVEL: u32 = 15;
 /// The release that has [`MIN_COMMAND_LEVEL`].
-pub const PREVIOUS_RELEASE: &str = "0.9.0";
+pub const PREVIOUS_RELEASE: &str = "0.10.0";
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

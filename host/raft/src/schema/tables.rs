@@ -259,7 +259,7 @@ pub(crate) fn overlays() -> Range<Vec<u8>> {
 
 /// Returns the keys that the previous release does not know.
 pub(crate) fn newest_keys() -> RangeFrom<Vec<u8>> {
-    vec![PRIMARY + 1]..
+    vec![EVACUATION + 1]..
 }
 
 /// Returns the key range of a service's instances.

@@ -3,8 +3,8 @@
 use crate::error::panic_message;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
-    ROWS, history_index_range, history_range, instance_range, newest_keys, overlay_range, overlays,
-    parse_row_key, row_key,
+    ROWS, history_index_range, history_range, instance_range, newest_keys, overlay_range, parse_row_key,
+    row_key,
 };
 use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
@@ -233,15 +233,6 @@ impl Rows for StagedRows<'_> {
 pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let rows = txn.open_table(ROWS)?;
     let newest = rows.range(newest_keys().start.as_slice()..)?.next().transpose()?;
-    // The previous release would ignore the mark of a drain.
-    let Range { start, end } = overlays();
-    for entry in rows.range(start.as_slice()..end.as_slice())? {
-        let (key, value) = entry?;
-        let row = read_change(key.value(), value.value())?.row;
-        if matches!(row, Some(Row::Overlay(overlay)) if overlay.drain.is_some()) {
-            return Ok(MAX_COMMAND_LEVEL);
-        }
-    }
     Ok(if newest.is_some() { MAX_COMMAND_LEVEL } else { MIN_COMMAND_LEVEL })
 }
 
