@@ -76,6 +76,7 @@ pub mod backup;
 mod consensus;
 mod error;
 mod failures;
+mod legacy;
 mod membership;
 pub mod offline;
 mod schema;

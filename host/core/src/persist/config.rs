@@ -1,7 +1,8 @@
 //! Applies commands to configurations and namespaces.
 
 use super::history::HistoryWriter;
-use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, slot, upload};
+use super::legacy::slot;
+use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, upload};
 use crate::config::{
     Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms,
     GrayRule, GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, ProposalOutcome, PublishMetadata,

@@ -13,15 +13,14 @@ mod checks;
 mod config;
 mod history;
 mod instance;
+pub mod legacy;
 mod memory;
 mod migration;
 mod naming;
 pub mod outcome;
-mod pieces;
 mod primary;
 mod proposal;
 mod reseal;
-mod slot;
 mod staged;
 mod unchanged;
 mod upload;
@@ -46,7 +45,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
-use crate::primary::{PrimaryOp, StoredRecord, v1};
+use crate::primary::{PrimaryOp, PrimaryRecord};
 use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::sites::{Evacuation, EvacuationScope};
@@ -251,6 +250,16 @@ pub enum Row {
     Primary(Box<StoredRecord>),
     /// In [`RowKey::Evacuation`].
     Evacuation(Box<Evacuation>),
+}
+
+/// The recorded primary of a service, in the form in which it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, try_from = "serde_json::Value")]
+pub enum StoredRecord {
+    /// The form of 0.9.0. The first [`Command::FollowPrimary`] converts it.
+    V1(legacy::primary::PrimaryRecord),
+    /// The present form.
+    V2(PrimaryRecord),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -543,12 +552,12 @@ pub enum Command {
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
-    /// Like [`Self::FollowPrimary`], by the rules of [`v1`]. Only the logs of earlier releases have it.
+    /// Like [`Self::FollowPrimary`], by the rules of [`legacy::primary`]. Only the logs of earlier releases have it.
     Primary {
         /// The service.
         service: ServiceKey,
         /// The operation.
-        op: v1::PrimaryOp,
+        op: legacy::primary::PrimaryOp,
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
@@ -707,7 +716,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             checks::bind(rows, scope, check.as_deref(), evict.as_deref())?
         }
         Command::FollowPrimary { service, op, at } => return primary::run(rows, service, op, *at),
-        Command::Primary { service, op, at } => return primary::run_v1(rows, service, op, *at),
+        Command::Primary { service, op, at } => return legacy::primary::run(rows, service, op, *at),
         Command::SetFacts { service, facts } => naming::set_facts(rows, service, facts)?,
         Command::SetOverlay { service, metadata_id, overlay } => {
             naming::set_overlay(rows, (service, metadata_id), overlay.as_ref())?
@@ -756,7 +765,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::RecordItems(record) => return migration::record_items(rows, record),
         Command::Upload(op) => return upload::run(rows, op),
         Command::Piece { slot, number, text } => {
-            vec![put(pieces::row(slot, *number), Row::Text(text.clone()))]
+            vec![put(RowKey::piece(slot, *number), Row::Text(text.clone()))]
         }
         Command::Namespace { id, op } => return config::namespace(rows, id, op),
         Command::SetQuota { scope, quota } => {

@@ -1,32 +1,40 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
-use super::{Reply, Row, RowChange, RowKey, Rows, remove};
+use super::{Reply, Row, RowChange, RowKey, Rows, StoredRecord, remove};
 use crate::facts;
 use crate::ids::ServiceKey;
 use crate::instance::Overlay;
-use crate::primary::{PrimaryOp, PrimaryRecord, StoredRecord, address_of, v1};
+use crate::primary::{PrimaryOp, PrimaryRecord, ServerObservation, address_of};
 use crate::published_facts::PublishedFacts;
+use crate::roles::Role;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
-type Applied = (Reply, Vec<RowChange>);
+pub(super) type Applied = (Reply, Vec<RowChange>);
 
-fn stored_record<R: Rows>(rows: &R, service: &ServiceKey) -> Result<Option<StoredRecord>, R::Error> {
+pub(super) fn stored_record<R: Rows>(
+    rows: &R,
+    service: &ServiceKey,
+) -> Result<Option<StoredRecord>, R::Error> {
     Ok(match rows.get(&RowKey::Primary(service.clone()))? {
         Some(Row::Primary(record)) => Some(*record),
         _ => None,
     })
 }
 
-fn stored_service<R: Rows>(rows: &R, service: &ServiceKey) -> Result<ServiceMetadata, R::Error> {
+pub(super) fn stored_service<R: Rows>(rows: &R, service: &ServiceKey) -> Result<ServiceMetadata, R::Error> {
     Ok(match rows.get(&RowKey::Service(service.clone()))? {
         Some(Row::Service(stored)) => stored,
         _ => ServiceMetadata::default(),
     })
 }
 
-fn replace(service: &ServiceKey, stored: Option<&StoredRecord>, new: Option<StoredRecord>) -> Applied {
+pub(super) fn replace(
+    service: &ServiceKey,
+    stored: Option<&StoredRecord>,
+    new: Option<StoredRecord>,
+) -> Applied {
     let is_changed = stored != new.as_ref();
     let row = new.map(|new| Row::Primary(Box::new(new)));
     (
@@ -50,7 +58,14 @@ pub(super) fn run<R: Rows>(
                 *record = None;
             } else if record.is_none() {
                 let listed = listed_servers(rows, service, passing)?.into_iter();
-                let listed = listed.map(|(server, seen, is_listed)| (server, seen.into(), is_listed));
+                let listed =
+                    listed.map(|ListedServer { id, role, is_passing, is_stale, had_writers, .. }| {
+                        (
+                            id,
+                            ServerObservation { role, is_passing, is_stale, ..Default::default() },
+                            had_writers,
+                        )
+                    });
                 let is_implied = !facts::declares_single_primary(&settings.metadata);
                 *record = Some(PrimaryRecord::new(at, is_implied, listed.collect()));
             }
@@ -65,35 +80,6 @@ pub(super) fn run<R: Rows>(
         }
     }
     Ok(replace(service, stored.as_ref(), record.map(StoredRecord::V2)))
-}
-
-pub(super) fn run_v1<R: Rows>(
-    rows: &R,
-    service: &ServiceKey,
-    op: &v1::PrimaryOp,
-    at: Millis,
-) -> Result<Applied, R::Error> {
-    use v1::PrimaryOp::{Choose, Report, Start};
-    let stored = stored_record(rows, service)?;
-    let record = match (op, stored.clone()) {
-        (Start { passing }, None)
-            if facts::declares_single_primary(&stored_service(rows, service)?.metadata) =>
-        {
-            v1::PrimaryRecord::new(at, &listed_servers(rows, service, passing)?)
-        }
-        (Report(reports), Some(StoredRecord::V1(mut record))) => {
-            reports.iter().for_each(|report| record.report(report, at));
-            record
-        }
-        (Choose(server), Some(StoredRecord::V1(mut record))) => match record.choose(server, at) {
-            Ok(()) => record,
-            Err(_) => return Ok((Reply::Conflict, Vec::new())),
-        },
-        (Choose(server), _) => return run(rows, service, &PrimaryOp::Choose(server.clone()), at),
-        // The next probe repeats a report that has crossed the conversion.
-        (Start { .. } | Report(_), _) => return Ok((Reply::Done, Vec::new())),
-    };
-    Ok(replace(service, stored.as_ref(), Some(StoredRecord::V1(record))))
 }
 
 /// Returns the removal of a service's record, if it has one that `settings` do not ask for.
@@ -115,14 +101,25 @@ pub(super) fn removal<R: Rows>(rows: &R, service: &ServiceKey) -> Result<Option<
     Ok(rows.get(&key)?.map(|_| remove(key)))
 }
 
-/// Returns the servers with which a record starts, each with whether it may have got writers.
+/// A server as the rows show it when its service gets a record.
+pub(super) struct ListedServer {
+    pub id: String,
+    pub role: Option<Role>,
+    pub is_passing: bool,
+    pub is_stale: bool,
+    pub is_enabled: bool,
+    /// Whether writers may have got it.
+    pub had_writers: bool,
+}
+
+/// Returns the servers with which a record starts.
 ///
 /// The roles come from the rows, because the member that proposes this may have missed a failover.
-fn listed_servers<R: Rows>(
+pub(super) fn listed_servers<R: Rows>(
     rows: &R,
     service: &ServiceKey,
     passing: &[String],
-) -> Result<Vec<(String, v1::ServerObservation, bool)>, R::Error> {
+) -> Result<Vec<ListedServer>, R::Error> {
     let has_persistent_instances = !rows.instances_of(service)?.is_empty();
     let passing: BTreeSet<_> = passing.iter().cloned().collect();
     let with_overlays = rows.overlays_of(service)?.into_iter().filter_map(|key| match key {
@@ -149,14 +146,10 @@ fn listed_servers<R: Rows>(
         if role.is_none() && !is_rejected && !passing.contains(&id) {
             continue;
         }
-        let observation = v1::ServerObservation {
-            role,
-            is_passing: is_healthy,
-            is_stale: facts.is_stale(),
-            is_enabled: overlay.enabled.unwrap_or(is_enabled),
-        };
-        let is_listed = observation.can_take_writes() && observation.is_enabled && !is_rejected;
-        servers.push((id, observation, is_listed));
+        let is_enabled = overlay.enabled.unwrap_or(is_enabled);
+        let had_writers = is_healthy && role != Some(Role::Replica) && is_enabled && !is_rejected;
+        let is_stale = facts.is_stale();
+        servers.push(ListedServer { id, role, is_passing: is_healthy, is_stale, is_enabled, had_writers });
     }
     Ok(servers)
 }

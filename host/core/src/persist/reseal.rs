@@ -114,7 +114,7 @@ fn proposed_text<R: Rows>(
             slot.metadata.seal = seal;
             let old_size = std::mem::replace(&mut slot.size, size);
             // An ended slot has only the digest.
-            let text_key = slot.decision.is_none().then(|| super::slot::content_key(config));
+            let text_key = slot.decision.is_none().then(|| super::legacy::slot::content_key(config));
             (Row::Proposal(slot), text_key, old_size)
         }
         (_, Some(Row::ProposedChange(mut proposal))) => {

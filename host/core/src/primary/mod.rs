@@ -13,14 +13,11 @@
 
 mod rules;
 mod server;
-mod stored;
 #[cfg(test)]
 mod tests;
-pub mod v1;
 
 pub(crate) use server::REPLICATION_FACTS;
 pub use server::{ServerObservation, ServerRecord, Standing};
-pub use stored::StoredRecord;
 
 use crate::roles::Role;
 use crate::time::Millis;
@@ -36,7 +33,7 @@ pub const MAX_SERVERS: usize = 1_000;
 /// A change of a [`PrimaryRecord`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PrimaryOp {
-    /// Creates the record from the published roles, converts one of [`v1`], or removes one that the service
+    /// Creates the record from the published roles, converts one of 0.9.0, or removes one that the service
     /// no longer asks for.
     Reconcile {
         /// The healthy servers that have passed with a role, which may not be published.
@@ -138,6 +135,23 @@ impl PrimaryRecord {
             Self { servers, is_dormant: is_implied, awaits_probes: true, revision, ..Self::default() };
         record.settle(at, false);
         record
+    }
+
+    /// Creates a record that waits for nothing.
+    pub(crate) fn from_parts(
+        primary: Option<RecordedServer>,
+        servers: BTreeMap<String, ServerRecord>,
+        is_dormant: bool,
+        revision: u64,
+    ) -> Self {
+        Self { primary, servers, is_dormant, revision, ..Self::default() }
+    }
+
+    /// Returns what a restore keeps. There may have been failovers since the backup, so no server is
+    /// recorded, and none counts as having had writers.
+    #[must_use]
+    pub fn restored(&self) -> Self {
+        Self::from_parts(None, BTreeMap::new(), self.is_dormant, self.revision)
     }
 
     /// Returns the recorded server.

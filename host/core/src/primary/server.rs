@@ -135,6 +135,17 @@ pub struct ServerRecord {
 }
 
 impl ServerRecord {
+    /// Creates the entry of a server whose standing began at `standing_revision`. A follower gets readers.
+    pub(crate) fn with_revisions(
+        standing: Standing,
+        observation: ServerObservation,
+        revision: u64,
+        standing_revision: u64,
+    ) -> Self {
+        let is_reader = standing == Standing::Follower;
+        Self { is_reader, standing_revision, ..Self::new(standing, observation, revision) }
+    }
+
     pub(super) const fn new(standing: Standing, observation: ServerObservation, revision: u64) -> Self {
         Self {
             standing,

@@ -65,7 +65,7 @@ fn a_source_that_matches_no_server_or_several_changes_no_standing() {
 #[test]
 fn a_restored_record_goes_to_the_only_writable_server_once_all_are_probed() {
     for (other, expected) in [(down(), Some("a")), (writable("2"), None), (replica("2", Some("9")), None)] {
-        let mut record = PrimaryRecord::from(StoredRecord::V2(pair()).restored());
+        let mut record = pair().restored();
         record
             .report(&RoleReport { awaits_others: true, ..report_of(&record, "a", writable("1")) }, Millis(2));
         assert!(!record.admits("a") && !record.lacks_roles());
@@ -89,14 +89,6 @@ fn a_cluster_of_peers_implies_no_record() {
     see(&mut record, "a", ServerObservation { is_peer: true, ..writable("1") });
     see(&mut record, "b", replica("2", Some("1")));
     assert!(record.is_dormant());
-}
-
-#[test]
-fn both_forms_of_a_record_are_read_back() {
-    for stored in [StoredRecord::V1(v1::PrimaryRecord::default()), StoredRecord::V2(pair())] {
-        let text = serde_json::to_string(&stored).unwrap();
-        assert_eq!(serde_json::from_str::<StoredRecord>(&text).unwrap(), stored);
-    }
 }
 
 #[test]

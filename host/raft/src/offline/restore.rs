@@ -14,7 +14,8 @@ use crate::storage::db::{Db, DbError, TxnError, put_meta};
 use crate::storage::rows::encoded;
 use crate::types::{LeaderId, LogId, Vote};
 use muster_core::ServiceKey;
-use muster_core::persist::{Row, RowChange, RowKey};
+use muster_core::persist::{Row, RowChange, RowKey, StoredRecord};
+use muster_core::primary::PrimaryRecord;
 use redb::{Durability, WriteTransaction};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -174,7 +175,7 @@ fn build(
         match item? {
             BackupItem::Row(mut row) => {
                 if let Some(Row::Primary(record)) = &mut row.row {
-                    **record = record.restored();
+                    **record = StoredRecord::V2(PrimaryRecord::from((**record).clone()).restored());
                 }
                 batch.push(backup.line(), &row)?;
                 rows += 1;

@@ -46,7 +46,7 @@ pub(crate) const QUARANTINE: TableDefinition<(u64, u32), &[u8]> = TableDefinitio
 pub(crate) mod meta {
     /// [`FORMAT`](super::FORMAT) of the file, a number.
     pub(crate) const FORMAT: &str = "format";
-    /// Present until all values of an older format have a checksum, see `migrate`.
+    /// Present until all values of an older format have a checksum, see `legacy::checksums`.
     pub(crate) const MIGRATING: &str = "migrating";
     /// The number of durable commits, see `file::commit_counter`.
     pub(crate) const COMMITS: &str = "commits";
@@ -250,11 +250,6 @@ pub(crate) fn evacuations() -> Range<Vec<u8>> {
 /// Returns the key range of all instances.
 pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
-}
-
-/// Returns the key range of all overlays.
-pub(crate) fn overlays() -> Range<Vec<u8>> {
-    vec![OVERLAY]..vec![OVERLAY + 1]
 }
 
 /// Returns the keys that the previous release does not know.

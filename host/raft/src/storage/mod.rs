@@ -11,7 +11,6 @@ pub(crate) mod file;
 pub(crate) mod json_values;
 pub(crate) mod log_cache;
 pub(crate) mod log_store;
-pub(crate) mod migrate;
 pub(crate) mod reclaim;
 pub(crate) mod rows;
 pub(crate) mod shrink;

@@ -1,10 +1,10 @@
 //! Migration of formats 1 and 2 adds checksums, even if it is interrupted.
 
 use super::damage::{content, content_key};
+use crate::legacy::checksums::migrate_batch;
 use crate::schema::tables::{FORMAT, LOG, ROWS, meta, row_key};
 use crate::storage::checksum;
 use crate::storage::db::{Db, Txn, TxnError, get_meta, put_meta};
-use crate::storage::migrate::migrate_batch;
 use redb::{Durability, ReadTransaction, ReadableTable};
 use std::fs;
 use std::path::Path;

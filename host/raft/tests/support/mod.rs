@@ -284,7 +284,7 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         },
         Command::Primary {
             service: service("orders-db"),
-            op: muster_core::primary::v1::PrimaryOp::Start { passing: vec![id()] },
+            op: muster_core::persist::legacy::primary::PrimaryOp::Start { passing: vec![id()] },
             at: Millis(5),
         },
         Command::FollowPrimary {

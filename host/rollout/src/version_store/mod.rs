@@ -4,7 +4,7 @@
 //! ones each plugin uses. A digest mismatch is an error: there is no silent fallback to another version.
 
 mod entry;
-mod released;
+mod legacy;
 
 pub(crate) use entry::PluginEntry;
 
@@ -48,7 +48,7 @@ fn decode_index(text: &[u8]) -> Result<Vec<PluginEntry>, String> {
     let index: StoreIndex<Value> = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let decode = match index.format {
         INDEX_FORMAT => serde_json::from_value,
-        released::FORMAT => released::decode,
+        legacy::FORMAT => legacy::decode,
         other => return Err(format!("unsupported format {other}, expected {INDEX_FORMAT}")),
     };
     index.plugins.into_iter().map(|entry| decode(entry).map_err(|error| error.to_string())).collect()

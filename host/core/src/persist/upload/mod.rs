@@ -9,7 +9,7 @@
 //! them. It is older than the owner's record, and records are removed oldest first, so no reference outlives
 //! its chunks.
 
-use super::{Reply, Row, RowChange, RowKey, Rows, pieces, put, remove};
+use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
 use serde::{Deserialize, Serialize};
 
 /// Maximum size in bytes of content that is stored in one row.
@@ -154,7 +154,7 @@ pub(super) fn run<R: Rows>(rows: &R, op: &UploadOp) -> Result<(Reply, Vec<RowCha
             (Reply::Done, pending(rows, id)?.map(|upload| abort(id, upload)).unwrap_or_default())
         }
         UploadOp::DropPiece { ref slot, number } => {
-            let key = pieces::row(slot, number);
+            let key = RowKey::piece(slot, number);
             (Reply::Done, rows.get(&key)?.map(|_| remove(key)).into_iter().collect())
         }
     })

@@ -1,8 +1,8 @@
 //! Large content in the logs of earlier releases; `upload` has replaced it.
 //! Each piece is a separate write, and the publishing command joins them into one row.
 
-use super::{Row, RowKey, Rows};
 use crate::config::{ConfigKey, StagedPieces};
+use crate::persist::{Row, RowKey, Rows};
 
 /// Reserved group for staged pieces. Clients cannot use this name.
 const STAGING_GROUP: &str = "\u{1}";
@@ -10,7 +10,7 @@ const STAGING_GROUP: &str = "\u{1}";
 impl StagedPieces {
     /// Returns the row keys of the pieces.
     pub(crate) fn keys(&self) -> impl Iterator<Item = RowKey> {
-        (0..self.count).map(|number| row(&self.slot, number))
+        (0..self.count).map(|number| RowKey::piece(&self.slot, number))
     }
 
     /// Returns the content, or `None` if a piece is missing or was overwritten.
@@ -30,6 +30,11 @@ impl StagedPieces {
 }
 
 impl RowKey {
+    /// Returns the key of a piece.
+    pub(in crate::persist) fn piece(slot: &str, number: u32) -> Self {
+        Self::ConfigContent(ConfigKey::new("", STAGING_GROUP, slot), number.to_string())
+    }
+
     /// Returns the lowest possible key of a piece. All pieces follow contiguously.
     pub fn first_piece() -> Self {
         Self::ConfigContent(ConfigKey::new("", STAGING_GROUP, ""), String::new())
@@ -44,9 +49,4 @@ impl RowKey {
             _ => None,
         }
     }
-}
-
-/// Returns the row key of a piece.
-pub(super) fn row(slot: &str, number: u32) -> RowKey {
-    RowKey::ConfigContent(ConfigKey::new("", STAGING_GROUP, slot), number.to_string())
 }

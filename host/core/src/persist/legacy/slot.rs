@@ -1,10 +1,10 @@
 //! Stores proposals in the form of release 0.4.0, one per configuration, and records their end.
 
-use super::{Reply, Row, RowChange, RowKey, Rows, put, remove, upload};
 use crate::config::{
     ConfigEdit, ConfigKey, Md5, NewProposal, PROPOSAL_CONTENT, Proposal, ProposalDecision, ProposalOutcome,
     PublishMetadata,
 };
+use crate::persist::{Reply, Row, RowChange, RowKey, Rows, put, remove, upload};
 
 fn read<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Proposal>>, R::Error> {
     Ok(match rows.get(&RowKey::Proposal(key.clone()))? {
@@ -14,16 +14,19 @@ fn read<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Proposal>>, R::
 }
 
 /// Returns the proposal for `key`, if it is undecided.
-pub(super) fn waiting<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Proposal>>, R::Error> {
+pub(in crate::persist) fn waiting<R: Rows>(
+    rows: &R,
+    key: &ConfigKey,
+) -> Result<Option<Box<Proposal>>, R::Error> {
     Ok(read(rows, key)?.filter(|proposal| proposal.decision.is_none()))
 }
 
-pub(super) fn content_key(key: &ConfigKey) -> RowKey {
+pub(in crate::persist) fn content_key(key: &ConfigKey) -> RowKey {
     RowKey::ConfigContent(key.clone(), PROPOSAL_CONTENT.to_owned())
 }
 
 /// Stores `content` as a proposal. Replies `Exists` if that of another author is waiting.
-pub(super) fn store<R: Rows>(
+pub(in crate::persist) fn store<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
     new: &NewProposal,
@@ -60,7 +63,11 @@ pub(super) fn store<R: Rows>(
 }
 
 /// Returns the change that records `edit` as the end of `proposal`.
-pub(super) fn decide(edit: &ConfigEdit, mut proposal: Box<Proposal>, outcome: ProposalOutcome) -> RowChange {
+pub(in crate::persist) fn decide(
+    edit: &ConfigEdit,
+    mut proposal: Box<Proposal>,
+    outcome: ProposalOutcome,
+) -> RowChange {
     let user = edit.user.clone();
     let reason = edit.terms.comment.clone();
     proposal.decision = Some(ProposalDecision { outcome, user, at: edit.at, reason });
@@ -68,7 +75,7 @@ pub(super) fn decide(edit: &ConfigEdit, mut proposal: Box<Proposal>, outcome: Pr
 }
 
 /// Ends `proposal` and removes its content.
-pub(super) fn discard<R: Rows>(
+pub(in crate::persist) fn discard<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
     proposal: Box<Proposal>,

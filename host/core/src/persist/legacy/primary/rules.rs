@@ -1,15 +1,7 @@
-//! The rules of the recorded primary in 0.9.0, which know only roles.
-//!
-//! They are the effect of [`Command::Primary`](crate::persist::Command::Primary), which may be replayed from
-//! a log. **Never change them.**
+//! The record, and the rules by which it moves.
 
-mod server;
-#[cfg(test)]
-mod tests;
-
-pub use server::{PrimaryClaim, ServerObservation, ServerRecord};
-
-use super::{MAX_SERVERS, NotWritable, RecordedServer, address_of};
+use super::server::{PrimaryClaim, ServerObservation, ServerRecord};
+use crate::primary::{MAX_SERVERS, NotWritable, RecordedServer, address_of};
 use crate::roles::Role;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -180,7 +172,7 @@ impl PrimaryRecord {
         self.servers.get(&self.primary.as_ref()?.server)
     }
 
-    fn with_claim(&self, claim: PrimaryClaim) -> impl Iterator<Item = (&String, &ServerRecord)> {
+    pub(super) fn with_claim(&self, claim: PrimaryClaim) -> impl Iterator<Item = (&String, &ServerRecord)> {
         self.servers.iter().filter(move |(_, known)| known.claim == claim)
     }
 

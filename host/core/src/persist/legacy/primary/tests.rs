@@ -1,6 +1,8 @@
 //! The rules that the cluster simulation cannot bring about at will.
 
 use super::*;
+use crate::primary::{MAX_SERVERS, NotWritable, RecordedServer};
+use crate::roles::Role;
 
 const WRITABLE: ServerObservation =
     ServerObservation { role: Some(Role::Primary), ..ServerObservation::PASSING };
@@ -118,4 +120,12 @@ fn the_number_of_servers_is_limited() {
     let mut record = record(&[]);
     (0..=MAX_SERVERS).for_each(|number| see(&mut record, &number.to_string(), STANDBY));
     assert_eq!(record.servers().len(), MAX_SERVERS);
+}
+
+#[test]
+fn both_forms_of_a_record_are_read_back() {
+    for stored in [StoredRecord::V1(record(&[("a", WRITABLE, true)])), StoredRecord::V2(Default::default())] {
+        let text = serde_json::to_string(&stored).unwrap();
+        assert_eq!(serde_json::from_str::<StoredRecord>(&text).unwrap(), stored);
+    }
 }

@@ -67,8 +67,8 @@ pub struct ServerRecord {
     /// The last report about it.
     pub observation: ServerObservation,
     /// The revision of its last change.
-    pub(in crate::primary) revision: u64,
+    pub(super) revision: u64,
     /// The revision of the last change of its claim, which orders promotions.
     #[serde(rename = "standing_revision")]
-    pub(in crate::primary) claim_revision: u64,
+    pub(super) claim_revision: u64,
 }
