@@ -10,7 +10,7 @@ x-environment: &environment
   MUSTER_ACCESS__CLIENTS: open
 
 x-member: &member
-  image: ${MUSTER_IMAGE:-localhost/muster:0.10.0}
+  image: ${MUSTER_IMAGE:-localhost/muster:0.11.0}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
