@@ -170,6 +170,19 @@ fn n288_200_is_healthy() {
 }
 
 #[test]
+fn an_instance_with_a_host_name_is_checked_at_that_site() {
+    for checker in [HTTP, r#"{"type":"SCRIPT","script":"http_get(\"/\"); passed()"}"#] {
+        let s = create_service(node(), checker);
+        let target = HttpTarget::open(200);
+        let instance = format!("serviceName={s}&ip=localhost&port={}&ephemeral=false", target.port);
+        node().post(format!("/nacos/v1/ns/instance?{instance}")).ok();
+        let request = eventually(TIMER_DEADLINE, || target.requests().pop().ok_or("no probe yet".to_owned()));
+        let host = ("host".to_owned(), format!("localhost:{}", target.port));
+        assert!(request.headers.contains(&host), "{checker}: {request:?}");
+    }
+}
+
+#[test]
 fn n289_n290_any_other_status_is_unhealthy_at_once() {
     for status in [404, 204, 500, 301] {
         let s = create_service(node(), HTTP);

@@ -111,14 +111,11 @@ impl GuestState {
             .headers
             .iter()
             .filter(|(name, _)| ![header::CONTENT_LENGTH, header::TRAILER].contains(*name));
-        let mut headers: Vec<_> = headers
+        let headers = headers
             .map(|(name, value)| {
                 (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
             })
             .collect();
-        if is_target && origin.host.parse::<IpAddr>().is_err() {
-            headers.extend(head.uri.authority().map(|authority| ("host".to_owned(), authority.to_string())));
-        }
         let request = Request {
             method: head.method.to_string(),
             path: head

@@ -1,8 +1,9 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
 use crate::bindings::since_v0_1_7::fetch::FetchError;
-use crate::net::tls::{GuestTlsOptions, TlsHandshake};
+use crate::net::tls::TlsHandshake;
 use http::Uri;
+use muster_core::network::parse_ip_literal;
 use std::net::SocketAddr;
 
 /// Maximum response body for a lookup or hook, in bytes.
@@ -19,35 +20,32 @@ pub(super) struct FetchDestination {
 }
 
 impl FetchDestination {
-    /// Enables TLS to the target. The authority follows the server name, as virtual hosts require.
-    pub(super) fn with_tls(self, tls: TlsHandshake, tls_options: &GuestTlsOptions) -> Self {
-        let port = match &self.host {
-            FetchPeer::Addresses(addresses) => addresses.first().map_or(0, SocketAddr::port),
-            FetchPeer::Name(_, port) => *port,
+    /// Returns the destination of a check's request to `address`, which is one address of `host`.
+    ///
+    /// The authority names the host that callers ask for. For example, a web server
+    /// has one site for `shop.internal:8080`, and responds to `127.0.0.1:8080` with its default site.
+    pub(super) fn target(
+        address: SocketAddr,
+        host: &str,
+        tls: Option<TlsHandshake>,
+        path: &str,
+        max_body: usize,
+    ) -> Self {
+        let port = address.port();
+        let default_port = if tls.is_some() { 443 } else { 80 };
+        let authority = match parse_ip_literal(host) {
+            Some(ip) => SocketAddr::new(ip, port).to_string(),
+            None if port == default_port => host.to_owned(),
+            None => format!("{host}:{port}"),
         };
-        let authority = tls_options.server_name.as_ref().map(|name| match (name.contains(':'), port) {
-            (true, _) => format!("[{name}]:{port}"),
-            (false, 443) => name.clone(),
-            (false, _) => format!("{name}:{port}"),
-        });
-        Self { tls: Some(tls), authority: authority.unwrap_or(self.authority), ..self }
+        let host = FetchPeer::Addresses(vec![address]);
+        Self { tls, host, authority, path: path.to_owned(), max_body, is_target: true }
     }
 }
 
 pub(super) enum FetchPeer {
     Addresses(Vec<SocketAddr>),
     Name(String, u16),
-}
-
-pub(super) fn target_destination(address: SocketAddr, path: &str, max_body: usize) -> FetchDestination {
-    FetchDestination {
-        tls: None,
-        host: FetchPeer::Addresses(vec![address]),
-        authority: address.to_string(),
-        path: path.to_owned(),
-        max_body,
-        is_target: true,
-    }
 }
 
 pub(super) fn invalid_url(reason: &str) -> FetchError {

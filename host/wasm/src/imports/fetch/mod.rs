@@ -23,10 +23,7 @@ use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, ResponseDetail, is_same_request};
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
-use destination::{
-    FetchDestination, FetchPeer, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint, target_destination,
-};
-use http::{HeaderValue, header};
+use destination::{FetchDestination, FetchPeer, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint};
 use muster_core::plugin::SettingError;
 use request::{OutgoingRequest, prepare};
 use serde_json::{Value, json};
@@ -293,23 +290,14 @@ impl CallState {
         result
     }
 
-    /// Connects to the target for `request`, whose default `Host` header then names the
-    /// address that accepted.
+    /// Connects to the target for `request`.
     async fn connect_for(
         &mut self,
         request: &mut OutgoingRequest,
         deadline: Option<Instant>,
     ) -> Result<TcpStream, FetchError> {
-        let expected = self.target();
         let timeout = deadline.map(|deadline| deadline.saturating_duration_since(call_clock::now()));
         let stream = connect_target(self, timeout).await.map_err(connect_error)?;
-        let as_header = |address: Option<SocketAddr>| HeaderValue::try_from(address?.to_string()).ok();
-        if self.target() != expected
-            && request.headers().get(header::HOST) == as_header(expected).as_ref()
-            && let Some(reached) = as_header(self.target())
-        {
-            request.headers_mut().insert(header::HOST, reached);
-        }
         mark_if_local(&stream, request)?;
         Ok(stream)
     }
@@ -335,12 +323,17 @@ impl CallState {
         let settings = self.settings.clone().unwrap_or_default();
         let (endpoints, max_body) = match (&self.scope, endpoint) {
             (CallScope::Target(route, _), None) => {
-                let plain = target_destination(route.address(), &request.path, self.max_body());
-                let Some(tls_options) = tls_options else { return Ok(plain) };
                 let name = self.target_name().unwrap_or_default();
-                return Ok(
-                    plain.with_tls(TlsHandshake::for_http(tls_options, &settings, &name)?, tls_options)
-                );
+                let tls = tls_options.map(|options| TlsHandshake::for_http(options, &settings, &name));
+                let host = tls_options.and_then(|options| options.server_name.as_ref()).unwrap_or(&name);
+                let tls = tls.transpose()?;
+                return Ok(FetchDestination::target(
+                    route.address(),
+                    host,
+                    tls,
+                    &request.path,
+                    self.max_body(),
+                ));
             }
             (CallScope::Target(_, endpoints), Some(_)) => {
                 (endpoints.clone().unwrap_or_default(), self.max_body())

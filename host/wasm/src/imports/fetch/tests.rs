@@ -31,7 +31,21 @@ fn prepare_get(path: &str, headers: &[(&str, &str)]) -> Result<OutgoingRequest, 
         body: Vec::new(),
         timeout_ms: None,
     };
-    prepare(&target_destination("127.0.0.1:80".parse().unwrap(), path, 0), request)
+    prepare(&FetchDestination::target("127.0.0.1:80".parse().unwrap(), "127.0.0.1", None, path, 0), request)
+}
+
+#[test]
+fn authority_of_a_target_is_its_registered_name() {
+    for (host, address, expected) in [
+        ("shop.internal", "127.0.0.1:8080", "shop.internal:8080"),
+        ("shop.internal", "127.0.0.1:80", "shop.internal"),
+        ("127.0.0.1", "127.0.0.1:80", "127.0.0.1:80"),
+        ("::1", "[::1]:8080", "[::1]:8080"),
+        ("[::1]", "[::1]:8080", "[::1]:8080"),
+    ] {
+        let destination = FetchDestination::target(address.parse().unwrap(), host, None, "/", 0);
+        assert_eq!(destination.authority, expected);
+    }
 }
 
 #[test]
