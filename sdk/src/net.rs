@@ -29,6 +29,15 @@ pub trait Net {
     /// Returns the reason why the connection failed. [`DialError::verdict`] converts it to a verdict.
     fn connect(&self, timeout: Option<Duration>) -> Result<Self::Connection, DialError>;
 
+    /// Tests whether the target's port is open. The host resets the connection before the server accepts it,
+    /// so the server neither logs it nor counts it as an error. Needs Muster 0.11.0.
+    ///
+    /// # Errors
+    /// See [`connect`](Self::connect).
+    fn probe_port(&self, timeout: Option<Duration>) -> Result<(), DialError> {
+        self.connect(timeout).map(drop)
+    }
+
     /// Takes the connection that an earlier check with the same target and settings passed to
     /// [`keep`](Self::keep), if any.
     ///
@@ -186,6 +195,10 @@ impl Net for HostNet {
 
     fn connect(&self, timeout: Option<Duration>) -> Result<HostConnection, DialError> {
         dial::connect(timeout.map(millis)).map(HostConnection)
+    }
+
+    fn probe_port(&self, timeout: Option<Duration>) -> Result<(), DialError> {
+        dial::probe_port(timeout.map(millis))
     }
 
     fn kept(&self) -> Option<HostConnection> {

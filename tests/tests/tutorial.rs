@@ -64,7 +64,7 @@ fn tutorial_works_from_an_empty_directory() {
     for line in [
         r"< +PONG\r\n",
         "test result: ok. 3 passed",
-        "muster:plugin/health-probe@0.1.7",
+        "muster:plugin/health-probe@0.1.8",
         "ping: conforms",
         "verdict   passed",
         "dial.write",

@@ -57,7 +57,7 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
 );
 
 /// The current WIT files, which every project gets. A test ensures that they are the newest.
-pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.7":
+pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.8":
     "about.wit",
     "candidates.wit",
     "checker.wit",

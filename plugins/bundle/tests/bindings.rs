@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use wit_bindgen_core::{Files, WorldGenerator as _, wit_parser::Resolve};
 use wit_bindgen_rust::{Opts, WithOption};
 
-const TYPES: (&str, &str) = ("muster:plugin/types@0.1.7", "crate::bindings::about::muster::plugin::types");
-const TLS: (&str, &str) = ("muster:plugin/tls@0.1.7", "crate::bindings::prober::muster::plugin::tls");
-const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.7", "crate::bindings::prober::muster::plugin::fetch");
+const TYPES: (&str, &str) = ("muster:plugin/types@0.1.8", "crate::bindings::about::muster::plugin::types");
+const TLS: (&str, &str) = ("muster:plugin/tls@0.1.8", "crate::bindings::prober::muster::plugin::tls");
+const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.8", "crate::bindings::prober::muster::plugin::fetch");
 
 /// The modules to generate, each with the interfaces that it reuses from other modules.
 const MODULES: [(&str, &[(&str, &str)]); 6] = [
@@ -36,7 +36,7 @@ fn committed_path(module: &str) -> PathBuf {
 fn generate(module: &str, with: &[(&str, &str)]) -> String {
     let mut resolve = Resolve::default();
     let mut packages = Vec::new();
-    for dir in ["wit/since_v0.1.7", "sdk/wit"] {
+    for dir in ["wit/since_v0.1.8", "sdk/wit"] {
         packages.push(resolve.push_path(root().join(dir)).unwrap().0);
     }
     let world = resolve.select_world(&packages, Some(&format!("muster:sdk/{module}-part"))).unwrap();

@@ -16,7 +16,7 @@ const INERT_IMPORTS: [&str; 6] = [
     "wasi:clocks/",
     "wasi:random/",
     "wasi:filesystem/",
-    "muster:plugin/types@0.1.7",
+    "muster:plugin/types@0.1.8",
 ];
 
 /// Every component is compiled on a cold start; a larger one would delay it noticeably.
@@ -30,10 +30,10 @@ fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<Strin
     (key_names(world.imports.keys().collect()), key_names(world.exports.keys().collect()))
 }
 
-/// Returns the imports and exports of a world in `wit/since_v0.1.7`.
+/// Returns the imports and exports of a world in `wit/since_v0.1.8`.
 fn world_interfaces(kind: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let mut resolve = Resolve::default();
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.7");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.8");
     let (package, _) = resolve.push_dir(&dir).unwrap();
     let world = resolve.packages[package].worlds[kind];
     names(&resolve, world)
@@ -75,8 +75,8 @@ fn checks_import_only_the_network_interface_they_use() {
         ("MYSQL", "dial", "fetch"),
         ("GRPC", "dial", "fetch"),
     ] {
-        assert!(imports(name).contains(&format!("muster:plugin/{used}@0.1.7")), "{name}");
-        assert!(!imports(name).contains(&format!("muster:plugin/{unused}@0.1.7")), "{name}");
+        assert!(imports(name).contains(&format!("muster:plugin/{used}@0.1.8")), "{name}");
+        assert!(!imports(name).contains(&format!("muster:plugin/{unused}@0.1.8")), "{name}");
     }
 }
 

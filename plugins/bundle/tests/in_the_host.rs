@@ -112,11 +112,12 @@ fn closed_address() -> SocketAddr {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tcp() {
     let host = host().await;
-    let (address, server) = serve(|_| ());
-    let open = run(&host, "TCP", address, &[]).await;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let open = run(&host, "TCP", listener.local_addr().unwrap(), &[]).await;
     assert!(open.is_shareable, "the instances at one address need only one probe");
     assert_eq!(open.result.unwrap().outcome, Outcome::Passed);
-    server.join().unwrap();
+    listener.set_nonblocking(true).unwrap();
+    assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock, "it has connected");
     let verdict = check(&host, "TCP", closed_address(), &[]).await;
     assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::FailedNow, "tcp.refused"));
 }

@@ -2,7 +2,6 @@
 //! and sends an expected text.
 
 mod certificate;
-mod mysql;
 
 use muster_sdk::health_check::*;
 
@@ -10,7 +9,8 @@ use muster_sdk::health_check::*;
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
 const MAX_EXPECTED_BYTES: usize = 256;
 
-/// Connects and closes. Source of the outcomes: Nacos `TcpHealthCheckProcessor`.
+/// Opens a connection only if it has something to exchange.
+/// Source of the outcomes: Nacos `TcpHealthCheckProcessor`.
 pub struct Tcp;
 
 impl HealthCheck for Tcp {
@@ -28,8 +28,15 @@ impl HealthCheck for Tcp {
         too_long.into_iter().chain(Tls::of(settings).err()).collect()
     }
 
-    fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
+    fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let tls = Tls::of(settings)?;
+        let request = settings.text("send");
+        let expected = settings.text("expect");
+        if tls.is_none() && request.is_empty() && expected.is_empty() {
+            return Ok(net
+                .probe_port(None)
+                .map_or_else(|error| error.verdict("tcp"), |()| Verdict::passed()));
+        }
         let mut connection = match net.connect(None) {
             Ok(connection) => connection,
             Err(error) => return Ok(error.verdict("tcp")),
@@ -38,12 +45,6 @@ impl HealthCheck for Tcp {
             && let Err(error) = connection.secure(tls)?
         {
             return Ok(error.verdict("tcp"));
-        }
-        let request = settings.text("send");
-        let expected = settings.text("expect");
-        // The port comes last, because a verdict is not cached once the target has been read.
-        if tls.is_none() && request.is_empty() && expected.is_empty() && target.port == mysql::PORT {
-            let _ = mysql::finish_handshake(&mut connection); // only the open port decides
         }
         let certificate = tls.and_then(|_| connection.peer_certificate());
         let verdict = converse(&mut connection, request, expected);
@@ -95,25 +96,6 @@ mod tests {
         let net = FakeNet::new().accepts(Script::new());
         assert_eq!(outcome(&net), (Outcome::Passed, String::new()));
         assert_eq!((net.connections(), net.written(0)), (1, Vec::new()));
-    }
-
-    #[test]
-    fn handshake_of_mysql_is_finished_and_never_decides() {
-        let greeting = || Script::new().send(*b"\x02\0\0\0\x0a8");
-        let login = |reply: &'static [u8]| greeting().answer(move |_| reply.to_vec());
-        for (script, ending) in [
-            (login(b"\x01\0\0\x02\xff"), &b"mysql_native_password\0"[..]),
-            (login(b"\x01\0\0\x02\xfe").answer(|_| b"\x01\0\0\x04\xff".to_vec()), b"\0\0\0\x03"),
-            (login(b"\x01\0\0\x02\0"), b"\x01\0\0\0\x01"),
-            (Script::new().send("SSH-2.0-server\r\n"), b""),
-            (Script::new().fail(DialError::TimedOut), b""),
-        ] {
-            let net = FakeNet::new().accepts(script);
-            let verdict = Tcp::check(&Target::at("10.0.0.1", 3306), &Settings::default(), &net).unwrap();
-            let written = net.written(0);
-            assert_eq!(verdict, Verdict::passed());
-            assert!(written.ends_with(ending) && written.is_empty() == ending.is_empty(), "{written:?}");
-        }
     }
 
     #[test]

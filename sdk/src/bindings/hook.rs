@@ -2,9 +2,9 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.7" = "crate::bindings::about::muster::plugin::types"
-//   * with "muster:plugin/tls@0.1.7" = "crate::bindings::prober::muster::plugin::tls"
-//   * with "muster:plugin/fetch@0.1.7" = "crate::bindings::prober::muster::plugin::fetch"
+//   * with "muster:plugin/types@0.1.8" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/tls@0.1.8" = "crate::bindings::prober::muster::plugin::tls"
+//   * with "muster:plugin/fetch@0.1.8" = "crate::bindings::prober::muster::plugin::fetch"
 //   * default-bindings-module: "muster_sdk::bindings::hook"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -465,26 +465,26 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_hook_0_1_7_cabi {
+                macro_rules! __export_muster_plugin_hook_0_1_8_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[cfg_attr(target_family = "wasm", unsafe
-                        (export_name = "muster:plugin/hook@0.1.7#deliver"))]
+                        (export_name = "muster:plugin/hook@0.1.8#deliver"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "musterX3ApluginX2FhookX400X2E1X2E7X23deliver"))] unsafe extern
+                        "musterX3ApluginX2FhookX400X2E1X2E8X23deliver"))] unsafe extern
                         "C" fn export_deliver(arg0 : * mut u8, arg1 : usize, arg2 : * mut
                         u8, arg3 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_deliver_cabi::<$ty > (arg0, arg1, arg2, arg3) } }
                         #[cfg_attr(target_family = "wasm", unsafe (export_name =
-                        "cabi_post_muster:plugin/hook@0.1.7#deliver"))]
+                        "cabi_post_muster:plugin/hook@0.1.8#deliver"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "cabi_post_musterX3ApluginX2FhookX400X2E1X2E7X23deliver"))]
+                        "cabi_post_musterX3ApluginX2FhookX400X2E1X2E8X23deliver"))]
                         unsafe extern "C" fn _post_return_deliver(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_deliver::<$ty >
                         (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_hook_0_1_7_cabi;
+                pub use __export_muster_plugin_hook_0_1_8_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -613,7 +613,7 @@ macro_rules! __export_hook_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::hook::__export_muster_plugin_hook_0_1_7_cabi!($ty
+        exports::muster::plugin::hook::__export_muster_plugin_hook_0_1_8_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::hook); const _ :
         () = { #[rustfmt::skip] #[cfg_attr(target_family = "wasm", unsafe (link_section =
         "component-type:wit-bindgen:0.64.1:muster:sdk@0.1.0:hook-part:imports and exports"))]
@@ -628,7 +628,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -637,7 +637,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B$\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01\
@@ -652,14 +652,14 @@ endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01h\x03\x01j\x01\x0e\
 \x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\x04\0\x0bsend-secu\
 re\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\
 \x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\0\x10peer-certific\
-ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.7\x05\x05\x02\x03\0\0\x08settings\x02\
+ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x05\x02\x03\0\0\x08settings\x02\
 \x03\0\0\x05fault\x01B\x11\x02\x03\x02\x01\x06\x04\0\x08settings\x03\0\0\x02\x03\
 \x02\x01\x07\x04\0\x05fault\x03\0\x02\x01o\x02ss\x01p\x04\x01r\x05\x02ids\x04kin\
 ds\x07time-msu\x07summarys\x06fields\x05\x04\0\x05event\x03\0\x06\x01ky\x01r\x02\
 \x06reasons\x08after-ms\x08\x04\0\x05retry\x03\0\x09\x01q\x03\x09delivered\0\0\x05\
 retry\x01\x0a\0\x08rejected\x01s\0\x04\0\x08delivery\x03\0\x0b\x01p\x07\x01j\x01\
 \x0c\x01\x03\x01@\x02\x06events\x0d\x08settings\x01\0\x0e\x04\0\x07deliver\x01\x0f\
-\x04\0\x18muster:plugin/hook@0.1.7\x05\x08\x04\0\x1amuster:sdk/hook-part@0.1.0\x04\
+\x04\0\x18muster:plugin/hook@0.1.8\x05\x08\x04\0\x1amuster:sdk/hook-part@0.1.0\x04\
 \0\x0b\x0f\x01\0\x09hook-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
 wit-component\x070.264.0\x10wit-bindgen-rust\x060.64.1";
         #[cfg(not(target_family = "wasm"))] const _ : () = { #[unsafe (export_name =
@@ -689,7 +689,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -698,7 +698,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B$\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01\
@@ -713,7 +713,7 @@ endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01h\x03\x01j\x01\x0e\
 \x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\x04\0\x0bsend-secu\
 re\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\
 \x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\0\x10peer-certific\
-ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.7\x05\x05\x04\0:muster:sdk/hook-par\
+ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x05\x04\0:muster:sdk/hook-par\
 t-with-all-of-its-exports-removed@0.1.0\x04\0\x0b/\x01\0)hook-part-with-all-of-i\
 ts-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-compon\
 ent\x070.264.0\x10wit-bindgen-rust\x060.64.1";

@@ -2,9 +2,9 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.7" = "crate::bindings::about::muster::plugin::types"
-//   * with "muster:plugin/tls@0.1.7" = "crate::bindings::prober::muster::plugin::tls"
-//   * with "muster:plugin/fetch@0.1.7" = "crate::bindings::prober::muster::plugin::fetch"
+//   * with "muster:plugin/types@0.1.8" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/tls@0.1.8" = "crate::bindings::prober::muster::plugin::tls"
+//   * with "muster:plugin/fetch@0.1.8" = "crate::bindings::prober::muster::plugin::fetch"
 //   * default-bindings-module: "muster_sdk::bindings::lookup"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -123,7 +123,7 @@ pub mod muster {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/files@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/files@0.1.8")] unsafe
                         extern "C" { #[link_name = "read"] fn wit_import2(arg0 : * mut
                         u8, arg1 : usize, arg2 : * mut u8,); }
                     }
@@ -277,7 +277,7 @@ pub mod muster {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/names@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/names@0.1.8")] unsafe
                         extern "C" { #[link_name = "addresses"] fn wit_import2(arg0 : *
                         mut u8, arg1 : usize, arg2 : * mut u8,); }
                     }
@@ -386,7 +386,7 @@ pub mod muster {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/names@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/names@0.1.8")] unsafe
                         extern "C" { #[link_name = "services"] fn wit_import2(arg0 : *
                         mut u8, arg1 : usize, arg2 : * mut u8,); }
                     }
@@ -1039,27 +1039,27 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_lookup_0_1_7_cabi {
+                macro_rules! __export_muster_plugin_lookup_0_1_8_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[cfg_attr(target_family = "wasm", unsafe
-                        (export_name = "muster:plugin/lookup@0.1.7#find"))]
+                        (export_name = "muster:plugin/lookup@0.1.8#find"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "musterX3ApluginX2FlookupX400X2E1X2E7X23find"))] unsafe extern
+                        "musterX3ApluginX2FlookupX400X2E1X2E8X23find"))] unsafe extern
                         "C" fn export_find(arg0 : * mut u8, arg1 : usize, arg2 : i32,
                         arg3 : i32, arg4 : * mut u8, arg5 : usize, arg6 : i32, arg7 : *
                         mut u8, arg8 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_find_cabi::<$ty > (arg0, arg1, arg2,
                         arg3, arg4, arg5, arg6, arg7, arg8) } } #[cfg_attr(target_family
                         = "wasm", unsafe (export_name =
-                        "cabi_post_muster:plugin/lookup@0.1.7#find"))]
+                        "cabi_post_muster:plugin/lookup@0.1.8#find"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "cabi_post_musterX3ApluginX2FlookupX400X2E1X2E7X23find"))] unsafe
+                        "cabi_post_musterX3ApluginX2FlookupX400X2E1X2E8X23find"))] unsafe
                         extern "C" fn _post_return_find(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_find::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_lookup_0_1_7_cabi;
+                pub use __export_muster_plugin_lookup_0_1_8_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -1206,7 +1206,7 @@ macro_rules! __export_lookup_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::lookup::__export_muster_plugin_lookup_0_1_7_cabi!($ty
+        exports::muster::plugin::lookup::__export_muster_plugin_lookup_0_1_8_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::lookup); const _
         : () = { #[rustfmt::skip] #[cfg_attr(target_family = "wasm", unsafe (link_section
         =
@@ -1222,7 +1222,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -1231,7 +1231,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B$\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01\
@@ -1246,16 +1246,16 @@ endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01h\x03\x01j\x01\x0e\
 \x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\x04\0\x0bsend-secu\
 re\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\
 \x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\0\x10peer-certific\
-ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.7\x05\x05\x01B\x08\x01m\x04\x07miss\
+ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x05\x01B\x08\x01m\x04\x07miss\
 ing\x06denied\x09too-large\x0aunreadable\x04\0\x0afile-error\x03\0\0\x01p}\x01r\x02\
 \x05bytes\x02\x05stamps\x04\0\x07content\x03\0\x03\x01j\x01\x04\x01\x01\x01@\x01\
-\x04names\0\x05\x04\0\x04read\x01\x06\x03\0\x19muster:plugin/files@0.1.7\x05\x06\
+\x04names\0\x05\x04\0\x04read\x01\x06\x03\0\x19muster:plugin/files@0.1.8\x05\x06\
 \x01B\x0c\x01q\x06\x07missing\0\0\x06denied\0\0\x09timed-out\0\0\x08too-many\0\0\
 \x08bad-name\0\0\x05other\x01s\0\x04\0\x0aname-error\x03\0\0\x01ps\x01r\x05\x06t\
 argets\x04port{\x08priority{\x06weight{\x09addresses\x02\x04\0\x07service\x03\0\x03\
 \x01j\x01\x02\x01\x01\x01@\x01\x03keys\0\x05\x04\0\x09addresses\x01\x06\x01p\x04\
 \x01j\x01\x07\x01\x01\x01@\x01\x03keys\0\x08\x04\0\x08services\x01\x09\x03\0\x19\
-muster:plugin/names@0.1.7\x05\x07\x02\x03\0\0\x08settings\x02\x03\0\0\x05fault\x01\
+muster:plugin/names@0.1.8\x05\x07\x02\x03\0\0\x08settings\x02\x03\0\0\x05fault\x01\
 B\x15\x02\x03\x02\x01\x08\x04\0\x08settings\x03\0\0\x02\x03\x02\x01\x09\x04\0\x05\
 fault\x03\0\x02\x01k{\x01o\x02ss\x01p\x05\x01r\x03\x07addresss\x04port\x04\x08me\
 tadata\x06\x04\0\x06member\x03\0\x07\x01r\x03\x07addresss\x04port{\x0astandalone\
@@ -1263,7 +1263,7 @@ tadata\x06\x04\0\x06member\x03\0\x07\x01r\x03\x07addresss\x04port{\x0astandalone
 ie\x0c\x07next-msy\x04\0\x07members\x03\0\x0d\x01q\x02\x07changed\x01\x0e\0\x09u\
 nchanged\x01y\0\x04\0\x06answer\x03\0\x0f\x01k\x0c\x01j\x01\x10\x01\x03\x01@\x03\
 \x04node\x0a\x08settings\x01\x06cookie\x11\0\x12\x04\0\x04find\x01\x13\x04\0\x1a\
-muster:plugin/lookup@0.1.7\x05\x0a\x04\0\x1cmuster:sdk/lookup-part@0.1.0\x04\0\x0b\
+muster:plugin/lookup@0.1.8\x05\x0a\x04\0\x1cmuster:sdk/lookup-part@0.1.0\x04\0\x0b\
 \x11\x01\0\x0blookup-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit\
 -component\x070.264.0\x10wit-bindgen-rust\x060.64.1";
         #[cfg(not(target_family = "wasm"))] const _ : () = { #[unsafe (export_name =
@@ -1293,7 +1293,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -1302,7 +1302,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B$\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01\
@@ -1317,16 +1317,16 @@ endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01h\x03\x01j\x01\x0e\
 \x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\x04\0\x0bsend-secu\
 re\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\
 \x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\0\x10peer-certific\
-ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.7\x05\x05\x01B\x08\x01m\x04\x07miss\
+ate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x05\x01B\x08\x01m\x04\x07miss\
 ing\x06denied\x09too-large\x0aunreadable\x04\0\x0afile-error\x03\0\0\x01p}\x01r\x02\
 \x05bytes\x02\x05stamps\x04\0\x07content\x03\0\x03\x01j\x01\x04\x01\x01\x01@\x01\
-\x04names\0\x05\x04\0\x04read\x01\x06\x03\0\x19muster:plugin/files@0.1.7\x05\x06\
+\x04names\0\x05\x04\0\x04read\x01\x06\x03\0\x19muster:plugin/files@0.1.8\x05\x06\
 \x01B\x0c\x01q\x06\x07missing\0\0\x06denied\0\0\x09timed-out\0\0\x08too-many\0\0\
 \x08bad-name\0\0\x05other\x01s\0\x04\0\x0aname-error\x03\0\0\x01ps\x01r\x05\x06t\
 argets\x04port{\x08priority{\x06weight{\x09addresses\x02\x04\0\x07service\x03\0\x03\
 \x01j\x01\x02\x01\x01\x01@\x01\x03keys\0\x05\x04\0\x09addresses\x01\x06\x01p\x04\
 \x01j\x01\x07\x01\x01\x01@\x01\x03keys\0\x08\x04\0\x08services\x01\x09\x03\0\x19\
-muster:plugin/names@0.1.7\x05\x07\x04\0<muster:sdk/lookup-part-with-all-of-its-e\
+muster:plugin/names@0.1.8\x05\x07\x04\0<muster:sdk/lookup-part-with-all-of-its-e\
 xports-removed@0.1.0\x04\0\x0b1\x01\0+lookup-part-with-all-of-its-exports-remove\
 d\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.264.0\x10\
 wit-bindgen-rust\x060.64.1";

@@ -1,4 +1,4 @@
-//! Guest bindings that wit-bindgen generates from `wit/since_v0.1.7`. `plugins/bundle/tests/bindings.rs`
+//! Guest bindings that wit-bindgen generates from `wit/since_v0.1.8`. `plugins/bundle/tests/bindings.rs`
 //! checks that they are up to date. The rest of the crate wraps them in an idiomatic API.
 
 /// `describe`, `validate`, shared types and the host functions available to every plugin.

@@ -2,7 +2,7 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.7" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/types@0.1.8" = "crate::bindings::about::muster::plugin::types"
 //   * default-bindings-module: "muster_sdk::bindings::prober"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -84,7 +84,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.8")] unsafe
                         extern "C" { #[link_name = "[resource-drop]wishes"] fn drop(arg0
                         : i32,); }
                     }
@@ -99,7 +99,7 @@ pub mod muster {
                 pub fn new() -> Self {
                     unsafe {
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name = "[constructor]wishes"] fn
                             wit_import0() -> i32; }
                         }
@@ -118,7 +118,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]wishes.server-name"] fn wit_import1(arg0 : i32, arg1
                             : * mut u8, arg2 : usize,); }
@@ -134,7 +134,7 @@ pub mod muster {
                 pub fn any_name(&self) -> () {
                     unsafe {
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]wishes.any-name"]
                             fn wit_import0(arg0 : i32,); }
                         }
@@ -149,7 +149,7 @@ pub mod muster {
                 pub fn any_certificate(&self) -> () {
                     unsafe {
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]wishes.any-certificate"] fn wit_import0(arg0 :
                             i32,); }
@@ -169,7 +169,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]wishes.authorities"] fn wit_import1(arg0 : i32, arg1
                             : * mut u8, arg2 : usize,); }
@@ -192,7 +192,7 @@ pub mod muster {
                         let ptr1 = vec1.as_ptr().cast::<u8>();
                         let len1 = vec1.len();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]wishes.identity"]
                             fn wit_import2(arg0 : i32, arg1 : * mut u8, arg2 : usize,
                             arg3 : * mut u8, arg4 : usize,); }
@@ -236,7 +236,7 @@ pub mod muster {
                             }
                         }
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/tls@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]wishes.protocols"]
                             fn wit_import2(arg0 : i32, arg1 : * mut u8, arg2 : usize,); }
                         }
@@ -356,7 +356,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.8")] unsafe
                         extern "C" { #[link_name = "[resource-drop]connection"] fn
                         drop(arg0 : i32,); }
                     }
@@ -388,7 +388,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/dial@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]connection.read"]
                             fn wit_import1(arg0 : i32, arg1 : i32, arg2 : * mut u8,); }
                         }
@@ -494,7 +494,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/dial@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]connection.write"]
                             fn wit_import2(arg0 : i32, arg1 : * mut u8, arg2 : usize,
                             arg3 : * mut u8,); }
@@ -598,7 +598,7 @@ pub mod muster {
                         };
                         let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/dial@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]connection.start-tls"] fn wit_import3(arg0 : i32,
                             arg1 : i32, arg2 : * mut u8, arg3 : usize, arg4 : i32, arg5 :
@@ -706,7 +706,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/dial@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]connection.secure"] fn wit_import1(arg0 : i32, arg1
                             : i32, arg2 : * mut u8,); }
@@ -868,7 +868,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/dial@0.1.8")]
                             unsafe extern "C" { #[link_name =
                             "[method]connection.peer-certificate"] fn wit_import1(arg0 :
                             i32, arg1 : * mut u8,); }
@@ -1006,7 +1006,7 @@ pub mod muster {
                     };
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.8")] unsafe
                         extern "C" { #[link_name = "connect"] fn wit_import2(arg0 : i32,
                         arg1 : i32, arg2 : * mut u8,); }
                     }
@@ -1081,6 +1081,101 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
+            /// Tests whether the target's port is open, and keeps no connection. On Linux, the host answers the
+            /// server's SYN-ACK with a reset, so the server's program accepts and logs nothing. It counts as one
+            /// connection. Without a timeout, waits until the call's deadline.
+            #[allow(async_fn_in_trait)]
+            pub fn probe_port(
+                timeout_ms: ::core::option::Option<u32>,
+            ) -> ::core::result::Result<(), DialError> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 4 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 4
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let (result0_0, result0_1) = match timeout_ms {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    crate::rt::extern_wasm! {
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.8")] unsafe
+                        extern "C" { #[link_name = "probe-port"] fn wit_import2(arg0 :
+                        i32, arg1 : i32, arg2 : * mut u8,); }
+                    }
+                    wit_import2(result0_0, result0_1, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result12 = match l3 {
+                        0 => {
+                            let e = ();
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l4 = i32::from(
+                                    *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                                );
+                                let v11 = match l4 {
+                                    0 => DialError::Refused,
+                                    1 => DialError::TimedOut,
+                                    2 => DialError::Unreachable,
+                                    3 => DialError::Closed,
+                                    4 => DialError::Denied,
+                                    5 => {
+                                        let e11 = {
+                                            let l5 = *ptr1
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l6 = *ptr1
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len7 = l6;
+                                            let bytes7 = _rt::Vec::from_raw_parts(
+                                                l5.cast(),
+                                                len7,
+                                                len7,
+                                            );
+                                            _rt::string_lift(bytes7)
+                                        };
+                                        DialError::Tls(e11)
+                                    }
+                                    n => {
+                                        debug_assert_eq!(n, 6, "invalid enum discriminant");
+                                        let e11 = {
+                                            let l8 = *ptr1
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l9 = *ptr1
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len10 = l9;
+                                            let bytes10 = _rt::Vec::from_raw_parts(
+                                                l8.cast(),
+                                                len10,
+                                                len10,
+                                            );
+                                            _rt::string_lift(bytes10)
+                                        };
+                                        DialError::Other(e11)
+                                    }
+                                };
+                                v11
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result12
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
             /// Returns the connection that an earlier check of this target with the same settings pooled, unless the
             /// target has closed it. It may be stale, so retry a failed request on a new connection.
             #[allow(async_fn_in_trait)]
@@ -1091,7 +1186,7 @@ pub mod muster {
                     let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.8")] unsafe
                         extern "C" { #[link_name = "kept"] fn wit_import1(arg0 : * mut
                         u8,); }
                     }
@@ -1122,7 +1217,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.8")] unsafe
                         extern "C" { #[link_name = "keep"] fn wit_import1(arg0 : i32,
                         arg1 : * mut u8, arg2 : usize,); }
                     }
@@ -1351,7 +1446,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.8")] unsafe
                         extern "C" { #[link_name = "send"] fn wit_import12(arg0 : i32,
                         arg1 : * mut u8, arg2 : usize, arg3 : * mut u8, arg4 : usize,
                         arg5 : * mut u8, arg6 : usize, arg7 : * mut u8, arg8 : usize,
@@ -1608,7 +1703,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.8")] unsafe
                         extern "C" { #[link_name = "status"] fn wit_import12(arg0 : i32,
                         arg1 : * mut u8, arg2 : usize, arg3 : * mut u8, arg4 : usize,
                         arg5 : * mut u8, arg6 : usize, arg7 : * mut u8, arg8 : usize,
@@ -1801,7 +1896,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.8")] unsafe
                         extern "C" { #[link_name = "send-secure"] fn wit_import12(arg0 :
                         i32, arg1 : * mut u8, arg2 : usize, arg3 : * mut u8, arg4 :
                         usize, arg5 : * mut u8, arg6 : usize, arg7 : * mut u8, arg8 :
@@ -2107,7 +2202,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.8")] unsafe
                         extern "C" { #[link_name = "status-secure"] fn wit_import12(arg0
                         : i32, arg1 : * mut u8, arg2 : usize, arg3 : * mut u8, arg4 :
                         usize, arg5 : * mut u8, arg6 : usize, arg7 : * mut u8, arg8 :
@@ -2284,7 +2379,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/fetch@0.1.8")] unsafe
                         extern "C" { #[link_name = "peer-certificate"] fn
                         wit_import1(arg0 : * mut u8,); }
                     }
@@ -2431,7 +2526,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.8")] unsafe
                         extern "C" { #[link_name = "[resource-drop]socket"] fn drop(arg0
                         : i32,); }
                     }
@@ -2465,7 +2560,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/udp@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]socket.send"] fn
                             wit_import2(arg0 : i32, arg1 : * mut u8, arg2 : usize, arg3 :
                             * mut u8,); }
@@ -2564,7 +2659,7 @@ pub mod muster {
                         };
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         crate::rt::extern_wasm! {
-                            #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
+                            #[link(wasm_import_module = "muster:plugin/udp@0.1.8")]
                             unsafe extern "C" { #[link_name = "[method]socket.receive"]
                             fn wit_import2(arg0 : i32, arg1 : i32, arg2 : i32, arg3 : *
                             mut u8,); }
@@ -2665,7 +2760,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.8")] unsafe
                         extern "C" { #[link_name = "open"] fn wit_import1(arg0 : * mut
                         u8,); }
                     }
@@ -2767,7 +2862,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/state@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/state@0.1.8")] unsafe
                         extern "C" { #[link_name = "previous"] fn wit_import1(arg0 : *
                         mut u8,); }
                     }
@@ -2793,7 +2888,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/state@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/state@0.1.8")] unsafe
                         extern "C" { #[link_name = "save"] fn wit_import1(arg0 : * mut
                         u8, arg1 : usize,); }
                     }
@@ -2821,7 +2916,7 @@ pub mod muster {
                         None => (0i32, 0i32),
                     };
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/ports@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/ports@0.1.8")] unsafe
                         extern "C" { #[link_name = "select-port"] fn wit_import1(arg0 :
                         i32, arg1 : i32,) -> i32; }
                     }
@@ -2843,7 +2938,7 @@ pub mod muster {
             pub fn cpu_ms() -> u32 {
                 unsafe {
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/usage@0.1.7")] unsafe
+                        #[link(wasm_import_module = "muster:plugin/usage@0.1.8")] unsafe
                         extern "C" { #[link_name = "cpu-ms"] fn wit_import0() -> i32; }
                     }
                     let ret = wit_import0();
@@ -2868,7 +2963,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/validation@0.1.7")]
+                        #[link(wasm_import_module = "muster:plugin/validation@0.1.8")]
                         unsafe extern "C" { #[link_name = "is-new"] fn wit_import1(arg0 :
                         * mut u8, arg1 : usize,) -> i32; }
                     }
@@ -2886,7 +2981,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/validation@0.1.7")]
+                        #[link(wasm_import_module = "muster:plugin/validation@0.1.8")]
                         unsafe extern "C" { #[link_name = "has-member-before"] fn
                         wit_import1(arg0 : * mut u8, arg1 : usize,) -> i32; }
                     }
@@ -2946,7 +3041,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
+                        #[link(wasm_import_module = "muster:plugin/question@0.1.8")]
                         unsafe extern "C" { #[link_name = "get-target"] fn
                         wit_import1(arg0 : * mut u8,); }
                     }
@@ -3066,7 +3161,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
+                        #[link(wasm_import_module = "muster:plugin/question@0.1.8")]
                         unsafe extern "C" { #[link_name = "get-settings"] fn
                         wit_import1(arg0 : * mut u8,); }
                     }
@@ -3116,7 +3211,7 @@ pub mod muster {
             pub fn settings_stamp() -> u32 {
                 unsafe {
                     crate::rt::extern_wasm! {
-                        #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
+                        #[link(wasm_import_module = "muster:plugin/question@0.1.8")]
                         unsafe extern "C" { #[link_name = "settings-stamp"] fn
                         wit_import0() -> i32; }
                     }
@@ -3468,25 +3563,25 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_prober_0_1_7_cabi {
+                macro_rules! __export_muster_plugin_prober_0_1_8_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[cfg_attr(target_family = "wasm", unsafe
-                        (export_name = "muster:plugin/prober@0.1.7#probe"))]
+                        (export_name = "muster:plugin/prober@0.1.8#probe"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "musterX3ApluginX2FproberX400X2E1X2E7X23probe"))] unsafe extern
+                        "musterX3ApluginX2FproberX400X2E1X2E8X23probe"))] unsafe extern
                         "C" fn export_probe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_probe_cabi::<$ty > () } } #[cfg_attr(target_family =
                         "wasm", unsafe (export_name =
-                        "cabi_post_muster:plugin/prober@0.1.7#probe"))]
+                        "cabi_post_muster:plugin/prober@0.1.8#probe"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "cabi_post_musterX3ApluginX2FproberX400X2E1X2E7X23probe"))]
+                        "cabi_post_musterX3ApluginX2FproberX400X2E1X2E8X23probe"))]
                         unsafe extern "C" fn _post_return_probe(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_probe::<$ty > (arg0)
                         } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_prober_0_1_7_cabi;
+                pub use __export_muster_plugin_prober_0_1_8_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3707,15 +3802,15 @@ macro_rules! __export_prober_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_7_cabi!($ty
+        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_8_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::prober); const _
         : () = { #[rustfmt::skip] #[cfg_attr(target_family = "wasm", unsafe (link_section
         =
         "component-type:wit-bindgen:0.64.1:muster:sdk@0.1.0:prober-part:imports and exports"))]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3064] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3096] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf6\x16\x01A\x02\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x96\x17\x01A\x02\x01\
 A\x1b\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
@@ -3723,7 +3818,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3732,8 +3827,8 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
-\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B)\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
 achable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0ad\
@@ -3746,45 +3841,46 @@ ion.write\x01\x10\x01ks\x01@\x03\x04self\x0b\x0bserver-name\x11\x06verify\x7f\0\
 @\x02\x04self\x0b\x03how\x13\0\x14\x04\0\x19[method]connection.secure\x01\x15\x01\
 k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x17\
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
-onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
-n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.7\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
-\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
-o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
-aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
-r\x04\x06status{\x07headers\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\
-\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cba\
-d-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01\
-q\x02\x08settings\x01\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01\
-ks\x01j\x01\x0e\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04s\
-end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\
-\x06status\x01\x17\x01h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07req\
-uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
-\x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
-k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.7\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
-dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
-\x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
-j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
-socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.7\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08\
-previous\x01\x01\x01@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster\
-:plugin/state@0.1.7\x05\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bsel\
-ect-port\x01\x01\x03\0\x19muster:plugin/ports@0.1.7\x05\x0a\x01B\x02\x01@\0\0y\x04\
-\0\x06cpu-ms\x01\0\x03\0\x19muster:plugin/usage@0.1.7\x05\x0b\x01B\x04\x01@\x01\x03\
-keys\0\x7f\x04\0\x06is-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-\
-before\x01\x01\x03\0\x1emuster:plugin/validation@0.1.7\x05\x0c\x01B\x0a\x01o\x02\
-ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07c\
-lusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-targ\
-et\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esetting\
-s-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.7\x05\x0d\x02\x03\0\0\x05fau\
-lt\x01B\x0b\x02\x03\x02\x01\x0e\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07war\
-ning\x06failed\x0afailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02\
-ss\x01p\x04\x01r\x04\x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\0\x07v\
-erdict\x03\0\x06\x01j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1a\
-muster:plugin/prober@0.1.7\x05\x0f\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\
-\x11\x01\0\x0bprober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit\
--component\x070.264.0\x10wit-bindgen-rust\x060.64.1";
+onnect\x01\x1b\x01@\x01\x0atimeout-ms\x18\0\x0f\x04\0\x0aprobe-port\x01\x1c\x01k\
+\x19\x01@\0\0\x1d\x04\0\x04kept\x01\x1e\x01@\x02\x0aconnection\x19\x08farewell\x0c\
+\x01\0\x04\0\x04keep\x01\x1f\x03\0\x18muster:plugin/dial@0.1.8\x05\x05\x01B$\x02\
+\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\
+\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\
+\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04paths\x07headers\x08\x04\
+body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01r\x04\x06status{\x07hea\
+ders\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\x01q\x07\x07refused\0\
+\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cbad-response\x01s\0\x03t\
+ls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01q\x02\x08settings\x01\
+\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01ks\x01j\x01\x0e\x01\
+\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04send\x01\x15\x01j\x01\
+{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01\
+h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\
+\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07requ\
+est\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\
+\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x06\x02\x03\
+\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0adial-error\x03\0\0\x04\
+\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\x04self\x03\x08datag\
+ram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01j\x01\x04\x01\x01\x01\
+@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]socket.receive\x01\x09\
+\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\x0c\x03\0\x17muste\
+r:plugin/udp@0.1.8\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08previous\x01\x01\x01\
+@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster:plugin/state@0.1.8\x05\
+\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bselect-port\x01\x01\x03\0\x19\
+muster:plugin/ports@0.1.8\x05\x0a\x01B\x02\x01@\0\0y\x04\0\x06cpu-ms\x01\0\x03\0\
+\x19muster:plugin/usage@0.1.8\x05\x0b\x01B\x04\x01@\x01\x03keys\0\x7f\x04\0\x06i\
+s-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-before\x01\x01\x03\0\x1e\
+muster:plugin/validation@0.1.8\x05\x0c\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\x07ad\
+dresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadata\x01\x04\
+\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\x01\x04\
+\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\0\x1cmu\
+ster:plugin/question@0.1.8\x05\x0d\x02\x03\0\0\x05fault\x01B\x0b\x02\x03\x02\x01\
+\x0e\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07warning\x06failed\x0afailed-no\
+w\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02ss\x01p\x04\x01r\x04\x07out\
+come\x03\x04codes\x07messages\x05facts\x05\x04\0\x07verdict\x03\0\x06\x01j\x01\x07\
+\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1amuster:plugin/prober@0.1.8\
+\x05\x0f\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\x11\x01\0\x0bprober-par\
+t\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.264.0\x10\
+wit-bindgen-rust\x060.64.1";
         #[cfg(not(target_family = "wasm"))] const _ : () = { #[unsafe (export_name =
         "__wit_bindgen_world_musterX3AsdkX400X2E1X2E0X2Fprober_part")] unsafe extern "C"
         fn __wit_bindgen_world(len : * mut usize) -> * const u8 { if ! len.is_null() {
@@ -3803,8 +3899,8 @@ pub use __export_prober_part_impl as export;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2930] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd0\x15\x01A\x02\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2962] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf0\x15\x01A\x02\x01\
 A\x18\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
@@ -3812,7 +3908,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.8\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3821,8 +3917,8 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
-\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.8\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B)\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
 achable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0ad\
@@ -3835,41 +3931,42 @@ ion.write\x01\x10\x01ks\x01@\x03\x04self\x0b\x0bserver-name\x11\x06verify\x7f\0\
 @\x02\x04self\x0b\x03how\x13\0\x14\x04\0\x19[method]connection.secure\x01\x15\x01\
 k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x17\
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
-onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
-n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.7\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
-\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
-o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
-aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
-r\x04\x06status{\x07headers\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\
-\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cba\
-d-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01\
-q\x02\x08settings\x01\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01\
-ks\x01j\x01\x0e\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04s\
-end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\
-\x06status\x01\x17\x01h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07req\
-uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
-\x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
-k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.7\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
-dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
-\x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
-j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
-socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.7\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08\
-previous\x01\x01\x01@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster\
-:plugin/state@0.1.7\x05\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bsel\
-ect-port\x01\x01\x03\0\x19muster:plugin/ports@0.1.7\x05\x0a\x01B\x02\x01@\0\0y\x04\
-\0\x06cpu-ms\x01\0\x03\0\x19muster:plugin/usage@0.1.7\x05\x0b\x01B\x04\x01@\x01\x03\
-keys\0\x7f\x04\0\x06is-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-\
-before\x01\x01\x03\0\x1emuster:plugin/validation@0.1.7\x05\x0c\x01B\x0a\x01o\x02\
-ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07c\
-lusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-targ\
-et\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esetting\
-s-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.7\x05\x0d\x04\0<muster:sdk/p\
-rober-part-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-wi\
-th-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
-wit-component\x070.264.0\x10wit-bindgen-rust\x060.64.1";
+onnect\x01\x1b\x01@\x01\x0atimeout-ms\x18\0\x0f\x04\0\x0aprobe-port\x01\x1c\x01k\
+\x19\x01@\0\0\x1d\x04\0\x04kept\x01\x1e\x01@\x02\x0aconnection\x19\x08farewell\x0c\
+\x01\0\x04\0\x04keep\x01\x1f\x03\0\x18muster:plugin/dial@0.1.8\x05\x05\x01B$\x02\
+\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\
+\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01o\x02ss\x01p\x06\x04\
+\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04paths\x07headers\x08\x04\
+body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01r\x04\x06status{\x07hea\
+ders\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\x01q\x07\x07refused\0\
+\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cbad-response\x01s\0\x03t\
+ls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01q\x02\x08settings\x01\
+\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01ks\x01j\x01\x0e\x01\
+\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04send\x01\x15\x01j\x01\
+{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\x06status\x01\x17\x01\
+h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07request\x0c\x03how\x18\0\x19\
+\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\x08endpoint\x13\x07requ\
+est\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01k\x05\x01@\0\0\x1d\x04\
+\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetch@0.1.8\x05\x06\x02\x03\
+\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0adial-error\x03\0\0\x04\
+\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\x04self\x03\x08datag\
+ram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01j\x01\x04\x01\x01\x01\
+@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]socket.receive\x01\x09\
+\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\x0c\x03\0\x17muste\
+r:plugin/udp@0.1.8\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08previous\x01\x01\x01\
+@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster:plugin/state@0.1.8\x05\
+\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bselect-port\x01\x01\x03\0\x19\
+muster:plugin/ports@0.1.8\x05\x0a\x01B\x02\x01@\0\0y\x04\0\x06cpu-ms\x01\0\x03\0\
+\x19muster:plugin/usage@0.1.8\x05\x0b\x01B\x04\x01@\x01\x03keys\0\x7f\x04\0\x06i\
+s-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-before\x01\x01\x03\0\x1e\
+muster:plugin/validation@0.1.8\x05\x0c\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\x07ad\
+dresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadata\x01\x04\
+\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\x01\x04\
+\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\0\x1cmu\
+ster:plugin/question@0.1.8\x05\x0d\x04\0<muster:sdk/prober-part-with-all-of-its-\
+exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-with-all-of-its-exports-remov\
+ed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.264.0\x10\
+wit-bindgen-rust\x060.64.1";
 #[cfg(not(target_family = "wasm"))]
 const _: () = {
     #[unsafe(

@@ -2,7 +2,7 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.7" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/types@0.1.8" = "crate::bindings::about::muster::plugin::types"
 //   * default-bindings-module: "muster_sdk::bindings::validator"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -484,25 +484,25 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_validator_0_1_7_cabi {
+                macro_rules! __export_muster_plugin_validator_0_1_8_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[cfg_attr(target_family = "wasm", unsafe
-                        (export_name = "muster:plugin/validator@0.1.7#inspect"))]
+                        (export_name = "muster:plugin/validator@0.1.8#inspect"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "musterX3ApluginX2FvalidatorX400X2E1X2E7X23inspect"))] unsafe
+                        "musterX3ApluginX2FvalidatorX400X2E1X2E8X23inspect"))] unsafe
                         extern "C" fn export_inspect(arg0 : * mut u8,) -> * mut u8 {
                         unsafe { $($path_to_types)*:: _export_inspect_cabi::<$ty > (arg0)
                         } } #[cfg_attr(target_family = "wasm", unsafe (export_name =
-                        "cabi_post_muster:plugin/validator@0.1.7#inspect"))]
+                        "cabi_post_muster:plugin/validator@0.1.8#inspect"))]
                         #[cfg_attr(not(target_family = "wasm"), unsafe (export_name =
-                        "cabi_post_musterX3ApluginX2FvalidatorX400X2E1X2E7X23inspect"))]
+                        "cabi_post_musterX3ApluginX2FvalidatorX400X2E1X2E8X23inspect"))]
                         unsafe extern "C" fn _post_return_inspect(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_inspect::<$ty >
                         (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_validator_0_1_7_cabi;
+                pub use __export_muster_plugin_validator_0_1_8_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -638,7 +638,7 @@ macro_rules! __export_validator_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::validator::__export_muster_plugin_validator_0_1_7_cabi!($ty
+        exports::muster::plugin::validator::__export_muster_plugin_validator_0_1_8_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::validator);
         const _ : () = { #[rustfmt::skip] #[cfg_attr(target_family = "wasm", unsafe
         (link_section =
@@ -654,13 +654,13 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x02\x03\0\0\x08settings\x02\x03\0\0\x05fault\x01B\x0e\
+ster:plugin/types@0.1.8\x05\0\x02\x03\0\0\x08settings\x02\x03\0\0\x05fault\x01B\x0e\
 \x02\x03\x02\x01\x01\x04\0\x08settings\x03\0\0\x02\x03\x02\x01\x02\x04\0\x05faul\
 t\x03\0\x02\x01ks\x01r\x07\x09namespaces\x05groups\x07data-ids\x06formats\x07con\
 tents\x08previous\x04\x05rules\x04\x04\0\x06change\x03\0\x05\x01ky\x01r\x04\x08i\
 s-error\x7f\x04paths\x04line\x07\x07messages\x04\0\x07finding\x03\0\x08\x01p\x09\
 \x01j\x01\x0a\x01\x03\x01@\x02\x06change\x06\x08settings\x01\0\x0b\x04\0\x07insp\
-ect\x01\x0c\x04\0\x1dmuster:plugin/validator@0.1.7\x05\x03\x04\0\x1fmuster:sdk/v\
+ect\x01\x0c\x04\0\x1dmuster:plugin/validator@0.1.8\x05\x03\x04\0\x1fmuster:sdk/v\
 alidator-part@0.1.0\x04\0\x0b\x14\x01\0\x0evalidator-part\x03\0\0\0G\x09producer\
 s\x01\x0cprocessed-by\x02\x0dwit-component\x070.264.0\x10wit-bindgen-rust\x060.6\
 4.1";
@@ -691,7 +691,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.7\x05\0\x04\0?muster:sdk/validator-part-with-all-of-its-ex\
+ster:plugin/types@0.1.8\x05\0\x04\0?muster:sdk/validator-part-with-all-of-its-ex\
 ports-removed@0.1.0\x04\0\x0b4\x01\0.validator-part-with-all-of-its-exports-remo\
 ved\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.264.0\x10\
 wit-bindgen-rust\x060.64.1";

@@ -2,7 +2,7 @@
 
 #![allow(dead_code, unused_imports, reason = "each guest uses a part of it")]
 
-wit_bindgen::generate!({ path: "../../wit/since_v0.1.7", world: "muster:plugin/member-lookup" });
+wit_bindgen::generate!({ path: "../../wit/since_v0.1.8", world: "muster:plugin/member-lookup" });
 
 pub use exports::muster::plugin::lookup::{Answer, Member, Members, ThisNode};
 pub use muster::plugin::{

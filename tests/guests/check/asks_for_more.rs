@@ -3,12 +3,12 @@
 #![cfg(target_family = "wasm")]
 
 wit_bindgen::generate!({
-    path: "../../wit/since_v0.1.7",
+    path: "../../wit/since_v0.1.8",
     inline: "
         package test:guest;
         world greedy {
-            include muster:plugin/health-check@0.1.7;
-            import muster:plugin/files@0.1.7;
+            include muster:plugin/health-check@0.1.8;
+            import muster:plugin/files@0.1.8;
         }
     ",
     world: "test:guest/greedy",

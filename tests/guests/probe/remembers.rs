@@ -2,7 +2,7 @@
 
 #![cfg(target_family = "wasm")]
 
-wit_bindgen::generate!({ path: "../../wit/since_v0.1.7", world: "muster:plugin/health-probe" });
+wit_bindgen::generate!({ path: "../../wit/since_v0.1.8", world: "muster:plugin/health-probe" });
 
 use exports::muster::plugin::prober::{Outcome, Verdict};
 use muster::plugin::{

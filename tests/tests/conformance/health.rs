@@ -142,7 +142,7 @@ fn n286_n291_success_resets_the_failure_count() {
 
 #[test]
 fn n287_the_first_check_waits_for_2_seconds() {
-    let s = create_service(node(), r#"{"type":"TCP"}"#);
+    let s = create_service(node(), r#"{"type":"TCP","send":"ping"}"#);
     let targets: Vec<_> = (0..6).map(|_| TcpTarget::open()).collect();
     let clocks: Vec<_> = targets.iter().map(|t| register(node(), &s, t.port, true)).collect();
     let mut first = vec![None; targets.len()];

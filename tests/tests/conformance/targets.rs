@@ -1,6 +1,7 @@
 //! The health-check target allow-list. All addresses are loopback; the tests deny part of that range.
 
 use crate::common::{SHORT_TIMEOUT, host, instance_body, secs};
+use muster_tests::cli::muster_at;
 use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
 use muster_tests::process::{TARGETS, run};
@@ -59,6 +60,11 @@ fn checker_cannot_be_enabled_for_a_denied_target() {
 fn existing_denied_target_is_listed_and_explained_but_never_probed() {
     let target = TcpTarget::open();
     let mut node = Node::start();
+    // A check without settings makes no connection that the target could count.
+    assert_eq!(
+        muster_at(&node, &["check", "bind", "TCP", "send=ping", "--instances", "persistent"]).0,
+        Some(0)
+    );
     let register = |node: &Node, service: &str, ip: &str| {
         let query = format!("serviceName={service}&ip={ip}&port={}&ephemeral=false", target.port);
         node.post(format!("/nacos/v1/ns/instance?{query}")).ok();

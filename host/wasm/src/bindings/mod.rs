@@ -3,4 +3,4 @@
 //! Components built for an older directory with the same minor version link unchanged. An incompatible
 //! version gets its own module, which reuses the unchanged types and converts the rest.
 
-pub(crate) mod since_v0_1_7;
+pub(crate) mod since_v0_1_8;

@@ -3,7 +3,7 @@
 //! A filter call has exactly one list and one subscriber, so the handles carry no data: every function reads
 //! from the current call.
 
-use crate::bindings::since_v0_1_7::candidates::{
+use crate::bindings::since_v0_1_8::candidates::{
     Column as WitColumn, Host, HostSubscriber, HostView, Instance,
 };
 use crate::input::candidates::{Candidate, CandidateColumn, FilterView, Subscriber, View};

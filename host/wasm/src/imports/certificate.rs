@@ -1,6 +1,6 @@
 //! The `peer-certificate` functions of `dial` and `fetch`.
 
-use crate::bindings::since_v0_1_7::tls::Certificate;
+use crate::bindings::since_v0_1_8::tls::Certificate;
 use crate::sandbox::guest_state::CallState;
 use crate::sanitize::one_line;
 use crate::trace::json::Never;

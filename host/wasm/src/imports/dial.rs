@@ -3,19 +3,19 @@
 //!
 //! Recorded and replayed calls get no pooled connection, so traces never contain `kept` or `keep`.
 
-use crate::bindings::since_v0_1_7::dial::{DialError, Host, HostConnection, SecureError};
-use crate::bindings::since_v0_1_7::tls::Certificate;
-use crate::bindings::since_v0_1_7::types::Problem;
+use crate::bindings::since_v0_1_8::dial::{DialError, Host, HostConnection, SecureError};
+use crate::bindings::since_v0_1_8::tls::Certificate;
+use crate::bindings::since_v0_1_8::types::Problem;
 use crate::call_clock;
-use crate::net::connection::{TargetConnection, TargetStream, connect_tcp, is_local_shortage};
+use crate::net::connection::{ConnectMode, TargetConnection, TargetStream, is_local_shortage, reach};
 use crate::net::route::TargetRoute;
 use crate::net::tls::{self, GuestTlsOptions, TlsHandshake};
 use crate::own_trouble::OwnTrouble;
 use crate::sandbox::connection_pool::{MAX_GOODBYE_BYTES, PooledConnection};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{PrefixCall, PrefixReply};
-use crate::trace::HostCallSource;
 use crate::trace::json::TraceBytes;
+use crate::trace::{HostCallSource, TraceTape};
 use muster_core::plugin::{SettingError, Settings};
 use serde_json::json;
 use std::{
@@ -37,45 +37,26 @@ pub(super) type DialResult<T> = wasmtime::Result<Result<T, DialError>>;
 
 impl Host for GuestState {
     async fn connect(&mut self, timeout_ms: Option<u32>) -> DialResult<Resource<TargetConnection>> {
-        let started = Instant::now();
-        let source = self.call.begin_host_call::<Result<u32, DialError>>(
-            "dial.connect",
-            |_| json!({"timeout-ms": timeout_ms}),
-        )?;
-        let (result, number) = match source {
-            HostCallSource::Replayed(Ok(number)) => (Ok(TargetConnection::replayed()), Some(number)),
-            HostCallSource::Replayed(Err(error)) => (Err(error), None),
-            HostCallSource::Live(pending) => {
-                let result =
-                    match self.call.replay.next_reply(|cached| matches!(cached, PrefixCall::Connect(_)))? {
-                        Some(PrefixReply::Connected(result)) => {
-                            result.and_then(|()| self.call.replay.take_connection().ok_or(DialError::Closed))
-                        }
-                        _ => connect(&mut self.call, timeout_ms).await,
-                    };
-                self.call.replay.record(|| PrefixCall::Connect(timeout_ms), result.is_ok());
-                let next_number =
-                    || self.call.tape.as_ref().map(crate::trace::TraceTape::next_connection_number);
-                let number = if result.is_ok() { next_number() } else { None };
-                let recorded = || result.as_ref().map(|_| number.unwrap_or_default()).map_err(Clone::clone);
-                self.call.end_host_call(&pending, started, recorded);
-                (result, number)
-            }
+        let (connection, number) = match self.call.dial(timeout_ms, ConnectMode::Open).await? {
+            Ok((Some(connection), number)) => (connection, number),
+            Ok((None, _)) => return Ok(Err(DialError::Closed)),
+            Err(error) => return Ok(Err(error)),
         };
-        self.call.log_host_call("dial.connect", started, || {
-            describe_result(result.as_ref().map(|_| "connected".to_owned()))
-        });
-        match result {
-            Ok(connection) => {
-                let connection = self.table.push(connection)?;
-                if let (Some(tape), Some(number)) = (&self.call.tape, number) {
-                    tape.bind(connection.rep(), number);
-                }
-                self.call.open_connections += 1;
-                Ok(Ok(connection))
-            }
-            Err(error) => Ok(Err(error)),
+        let connection = self.table.push(connection)?;
+        if let Some(tape) = &self.call.tape {
+            tape.bind(connection.rep(), number);
         }
+        self.call.open_connections += 1;
+        Ok(Ok(connection))
+    }
+
+    async fn probe_port(&mut self, timeout_ms: Option<u32>) -> DialResult<()> {
+        let result = self.call.dial(timeout_ms, ConnectMode::ProbePort).await?;
+        if result.is_ok() {
+            // Later calls are on other connections, as after a `drop`.
+            self.call.replay.stop_recording();
+        }
+        Ok(result.map(drop))
     }
 
     async fn kept(&mut self) -> wasmtime::Result<Option<Resource<TargetConnection>>> {
@@ -112,35 +93,83 @@ impl Host for GuestState {
     }
 }
 
+impl CallState {
+    /// Handles `connect` and `probe-port`. Returns the connection, if `mode` keeps one, and its number in
+    /// the trace.
+    ///
+    /// Traces record both as `dial.connect`, so that a version of a check with either replays the other's.
+    async fn dial(
+        &mut self,
+        timeout_ms: Option<u32>,
+        mode: ConnectMode,
+    ) -> DialResult<(Option<TargetConnection>, u32)> {
+        let started = Instant::now();
+        let source = self.begin_host_call::<Result<u32, DialError>>(
+            "dial.connect",
+            |_| json!({"timeout-ms": timeout_ms}),
+        )?;
+        let result = match source {
+            HostCallSource::Replayed(result) => {
+                result.map(|number| (Some(TargetConnection::replayed()), number))
+            }
+            HostCallSource::Live(pending) => {
+                let is_cached =
+                    |cached: &PrefixCall| matches!(cached, PrefixCall::Connect(_, one) if *one == mode);
+                let result = match self.replay.next_reply(is_cached)? {
+                    Some(PrefixReply::Connected(result)) => result.map(|()| self.replay.take_connection()),
+                    _ => connect(self, timeout_ms, mode).await,
+                };
+                self.replay.record(|| PrefixCall::Connect(timeout_ms, mode), result.is_ok());
+                let next_number = || self.tape.as_ref().map_or(0, TraceTape::next_connection_number);
+                let result = result.map(|connection| (connection, next_number()));
+                let recorded = || result.as_ref().map(|(_, number)| *number).map_err(Clone::clone);
+                self.end_host_call(&pending, started, recorded);
+                result
+            }
+        };
+        self.log_host_call("dial.connect", started, || {
+            describe_result(result.as_ref().map(|_| "connected".to_owned()))
+        });
+        Ok(result)
+    }
+}
+
 /// Connects to the target of the current check.
 pub(crate) async fn connect(
     call: &mut CallState,
     timeout_ms: Option<u32>,
-) -> Result<TargetConnection, DialError> {
+    mode: ConnectMode,
+) -> Result<Option<TargetConnection>, DialError> {
     call.target().ok_or(DialError::Denied)?;
     call.charge_connection().ok_or(DialError::Denied)?;
-    let connected = connect_target(call, timeout_ms.map(|ms| Duration::from_millis(ms.into()))).await;
-    connected.map(|stream| TargetConnection::new(TargetStream::Plain(stream))).map_err(dial_error)
+    let timeout = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
+    let stream = connect_target(call, timeout, mode).await.map_err(dial_error)?;
+    Ok(stream.map(|stream| TargetConnection::new(TargetStream::Plain(stream))))
 }
 
 /// Connects to whichever address of the target accepts first. It charges no connection.
-pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duration>) -> io::Result<TcpStream> {
+pub(crate) async fn connect_target(
+    call: &mut CallState,
+    timeout: Option<Duration>,
+    mode: ConnectMode,
+) -> io::Result<Option<TcpStream>> {
     let addresses = call.scope.route_mut().map(TargetRoute::begin_attempt).unwrap_or_default();
     let remaining = call.remaining();
     let connected = match timeout.filter(|timeout| *timeout < remaining) {
         // The call's deadline is the timeout.
         None => match call.take_handover() {
             Some(handover) => {
-                call.wait(Box::pin(handover.connect(addresses, call.deadline, call.notes.is_specific))).await
+                let connecting = handover.connect(addresses, mode, call.deadline, call.notes.is_specific);
+                call.wait(Box::pin(connecting)).await
             }
-            None => call.wait(connect_tcp(&addresses, remaining)).await,
+            None => call.wait(reach(&addresses, remaining, mode)).await,
         },
         Some(limit) => {
-            let connecting = call_clock::timeout(limit, Box::pin(connect_tcp(&addresses, limit)));
+            let connecting = call_clock::timeout(limit, Box::pin(reach(&addresses, limit, mode)));
             call.wait(connecting).await.unwrap_or_else(|timed_out| Err(timed_out.into()))
         }
     };
-    let (stream, peer) = connected.inspect_err(|error| {
+    let (peer, stream) = connected.inspect_err(|error| {
         call.notes.trouble = is_local_shortage(error).then(OwnTrouble::out_of_sockets);
     })?;
     if let Some(route) = call.scope.route_mut() {

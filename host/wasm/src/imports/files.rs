@@ -1,6 +1,6 @@
 //! The `files` interface: read-only access to the files that the manifest names, within one directory.
 
-use crate::bindings::since_v0_1_7::files::{Content, FileError, Host};
+use crate::bindings::since_v0_1_8::files::{Content, FileError, Host};
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::trace::HostCallSource;

@@ -1,6 +1,6 @@
 //! The `host` interface: logging and the remaining time.
 
-use crate::bindings::since_v0_1_7::host::{Host, Level};
+use crate::bindings::since_v0_1_8::host::{Host, Level};
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize;

@@ -20,4 +20,4 @@ mod wasi_names;
 mod wasi_tcp;
 mod wasi_timers;
 
-impl crate::bindings::since_v0_1_7::types::Host for crate::sandbox::guest_state::GuestState {}
+impl crate::bindings::since_v0_1_8::types::Host for crate::sandbox::guest_state::GuestState {}

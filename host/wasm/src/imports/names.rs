@@ -1,6 +1,6 @@
 //! The `names` interface: DNS lookups of the names in settings that the manifest grants.
 
-use crate::bindings::since_v0_1_7::names::{Host, NameError, Service};
+use crate::bindings::since_v0_1_8::names::{Host, NameError, Service};
 use crate::net::task::on_task;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;

@@ -1,6 +1,6 @@
 //! The `ports` interface: other ports of a check's target.
 
-use crate::bindings::since_v0_1_7::ports::Host;
+use crate::bindings::since_v0_1_8::ports::Host;
 use crate::input::requests::CheckInput;
 use crate::policy::port_list::PortList;
 use crate::sandbox::guest_state::GuestState;

@@ -1,8 +1,8 @@
 //! Executes the cached prefix of a probe on the host, before an instance is taken (see `ProbeReplayCache`).
 
 use super::dial::{connect, read, secure, write};
-use crate::bindings::since_v0_1_7::dial::DialError;
-use crate::bindings::since_v0_1_7::fetch::Request;
+use crate::bindings::since_v0_1_8::dial::DialError;
+use crate::bindings::since_v0_1_8::fetch::Request;
 use crate::net::connection::TargetConnection;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::CallState;
@@ -34,9 +34,9 @@ async fn execute(
     connection: &mut Option<TargetConnection>,
 ) -> PrefixReply {
     match (host_call, connection) {
-        (PrefixCall::Connect(timeout_ms), connection) => {
-            let connected = connect(call, *timeout_ms).await;
-            PrefixReply::Connected(connected.map(|opened| *connection = Some(opened)))
+        (PrefixCall::Connect(timeout_ms, mode), connection) => {
+            let connected = connect(call, *timeout_ms, *mode).await;
+            PrefixReply::Connected(connected.map(|opened| *connection = opened))
         }
         (PrefixCall::Fetch(request, detail, tls_options), _) => {
             let fetch = call.fetch_target(Request::clone(request), *detail, tls_options.as_ref());

@@ -1,7 +1,7 @@
 //! The `question` interface: on-demand access to a check's input. The input is in the trace header, so these
 //! calls are not recorded.
 
-use crate::bindings::since_v0_1_7::question::{self, Host};
+use crate::bindings::since_v0_1_8::question::{self, Host};
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::guest_settings;
 use crate::sandbox::guest_state::GuestState;

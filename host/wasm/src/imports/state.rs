@@ -1,6 +1,6 @@
 //! The `state` interface. The state is part of a call's input and result, so these calls are not recorded.
 
-use crate::bindings::since_v0_1_7::state::Host;
+use crate::bindings::since_v0_1_8::state::Host;
 use crate::input::requests::MAX_STATE_BYTES;
 use crate::sandbox::guest_state::GuestState;
 

@@ -1,6 +1,6 @@
 //! The `tls` interface: collects TLS options for a later handshake. These calls are not recorded in traces.
 
-use crate::bindings::since_v0_1_7::tls::{Host, HostWishes};
+use crate::bindings::since_v0_1_8::tls::{Host, HostWishes};
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::guest_state::GuestState;
 use wasmtime::component::Resource;

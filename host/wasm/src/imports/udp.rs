@@ -1,8 +1,8 @@
 //! The `udp` interface: datagrams to the target of the current check, within the limits of `dial`.
 
 use super::dial::{DialResult, describe_result, step_error};
-use crate::bindings::since_v0_1_7::dial::DialError;
-use crate::bindings::since_v0_1_7::udp::{Host, HostSocket};
+use crate::bindings::since_v0_1_8::dial::DialError;
+use crate::bindings::since_v0_1_8::udp::{Host, HostSocket};
 use crate::call_clock::timeout;
 use crate::net::datagram::{TargetSocket, is_unicast};
 use crate::sandbox::guest_state::{CallState, GuestState};

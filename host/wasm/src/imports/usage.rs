@@ -1,6 +1,6 @@
 //! The `usage` interface. Like the CPU limit itself, it is not part of a trace.
 
-use crate::bindings::since_v0_1_7::usage::Host;
+use crate::bindings::since_v0_1_8::usage::Host;
 use crate::sandbox::guest_state::GuestState;
 
 impl Host for GuestState {

@@ -1,6 +1,6 @@
 //! The `validation` interface: the occasion on which settings are validated.
 
-use crate::bindings::since_v0_1_7::validation::Host;
+use crate::bindings::since_v0_1_8::validation::Host;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 

@@ -3,7 +3,7 @@
 //! A guest may write a request's body after submitting it, so requests are queued, and sent one at a time
 //! when the guest next polls. That is why this module implements `wasi:io/poll`.
 
-use crate::bindings::since_v0_1_7::fetch::{FetchError, Request, Response, SecureError};
+use crate::bindings::since_v0_1_8::fetch::{FetchError, Request, Response, SecureError};
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sandbox::http_queue::{HttpResult, QueuedRequest};

@@ -4,7 +4,7 @@
 //! takes a turn from a check or a filter. Its limit is measured in the CPU time of that thread, so that a
 //! busy machine refuses no publish that an idle one accepts.
 
-use crate::bindings::since_v0_1_7::config_validator::exports::muster::plugin::validator as wit;
+use crate::bindings::since_v0_1_8::config_validator::exports::muster::plugin::validator as wit;
 use crate::call_clock::thread_cpu_time;
 use crate::error::PluginError;
 use crate::policy::call_scope::CallScope;

@@ -1,6 +1,6 @@
 //! Calls event-hook plugins.
 
-use crate::bindings::since_v0_1_7::event_hook::exports::muster::plugin::hook as wit;
+use crate::bindings::since_v0_1_8::event_hook::exports::muster::plugin::hook as wit;
 use crate::error::PluginError;
 use crate::input::redaction::SecretRedactor;
 use crate::input::requests::HookCall;

@@ -1,7 +1,7 @@
 //! Calls health-check plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_7::health_check::exports::muster::plugin::checker;
-use crate::bindings::since_v0_1_7::health_probe::exports::muster::plugin::prober;
+use crate::bindings::since_v0_1_8::health_check::exports::muster::plugin::checker;
+use crate::bindings::since_v0_1_8::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
 use crate::input::redaction::redact_message;
 use crate::input::requests::{CheckCall, CheckInput};

@@ -1,6 +1,6 @@
 //! Calls member-lookup plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_7::member_lookup::exports::muster::plugin::lookup as wit;
+use crate::bindings::since_v0_1_8::member_lookup::exports::muster::plugin::lookup as wit;
 use crate::error::PluginError;
 use crate::input::requests::{LookupCall, LookupFiles, LookupNames, ThisNode};
 use crate::policy::call_scope::{CallScope, GrantedFiles, GrantedNames, endpoints};

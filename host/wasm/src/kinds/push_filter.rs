@@ -1,6 +1,6 @@
 //! Calls push-filter plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_7::push_filter::exports::muster::plugin::filter as wit;
+use crate::bindings::since_v0_1_8::push_filter::exports::muster::plugin::filter as wit;
 use crate::error::PluginError;
 use crate::input::candidates::{FilterView, SubscriberReads};
 use crate::input::requests::FilterCall;

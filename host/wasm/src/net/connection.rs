@@ -7,39 +7,82 @@ use rustix::io::Errno;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::{net::TcpStream, time::Instant};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
 
 /// Maximum head start of one address before the next is tried too. Source: RFC 8305, section 5.
 const MAX_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
+/// The purpose of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConnectMode {
+    /// Data is exchanged on it.
+    Open,
+    /// It only shows that the port is open, and is reset before the server accepts it.
+    ProbePort,
+}
+
+/// An address that has responded, and the connection to it unless the mode was [`ConnectMode::ProbePort`].
+pub(crate) type Reached = (SocketAddr, Option<TcpStream>);
+
 /// Connects to the first of `addresses` that accepts, on behalf of a plugin. See [`self_connections`].
 ///
 /// All attempts start within half of `time_left`, so that silent addresses leave time for the exchange.
-pub(crate) async fn connect_tcp(
+pub(crate) async fn reach(
     addresses: &[SocketAddr],
     time_left: Duration,
-) -> io::Result<(TcpStream, SocketAddr)> {
-    let (stream, peer) = match addresses {
-        [only] => (TcpStream::connect(only).await?, *only),
-        several => Box::pin(race(several, time_left)).await?,
+    mode: ConnectMode,
+) -> io::Result<Reached> {
+    let (peer, stream) = match addresses {
+        [only] => (*only, attempt(*only, mode).await?),
+        several => Box::pin(race(several, time_left, mode)).await?,
     };
-    self_connections::record(&stream, peer)?;
-    Ok((stream, peer))
+    if let Some(stream) = &stream {
+        self_connections::record(stream, peer)?;
+    }
+    Ok((peer, stream))
 }
 
-async fn race(addresses: &[SocketAddr], time_left: Duration) -> io::Result<(TcpStream, SocketAddr)> {
+/// Opens a connection with [`reach`].
+pub(crate) async fn connect_tcp(addresses: &[SocketAddr], time_left: Duration) -> io::Result<TcpStream> {
+    let (_, stream) = reach(addresses, time_left, ConnectMode::Open).await?;
+    stream.ok_or_else(|| io::ErrorKind::NotConnected.into())
+}
+
+async fn attempt(peer: SocketAddr, mode: ConnectMode) -> io::Result<Option<TcpStream>> {
+    match mode {
+        ConnectMode::Open => TcpStream::connect(peer).await.map(Some),
+        ConnectMode::ProbePort => probe_port(peer).await.map(|()| None),
+    }
+}
+
+/// Waits for the SYN-ACK of `peer`, and answers it with a reset.
+///
+/// A server may hold a connection against its client. For example, MySQL blocks a host after 100 connections
+/// without a login, and its connection control keeps each one open for up to 30 minutes. Without quick ACKs,
+/// Linux delays the last packet of the handshake by 200 ms. The reset comes first, so the server accepts
+/// nothing. Source: HAProxy's TCP checks do the same.
+async fn probe_port(peer: SocketAddr) -> io::Result<()> {
+    let socket = if peer.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    #[cfg(target_os = "linux")]
+    rustix::net::sockopt::set_tcp_quickack(&socket, false)?;
+    rustix::net::sockopt::set_socket_linger(&socket, Some(Duration::ZERO))?;
+    socket.connect(peer).await.map(drop)
+}
+
+async fn race(addresses: &[SocketAddr], time_left: Duration, mode: ConnectMode) -> io::Result<Reached> {
     let count = u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let delay = MAX_ATTEMPT_DELAY.min(time_left / 2 / count);
     let mut untried = addresses.iter().copied();
     let mut attempts = FuturesUnordered::new();
     let mut failures = Vec::new();
     loop {
-        attempts.extend(untried.next().map(|peer| async move { (peer, TcpStream::connect(peer).await) }));
+        attempts.extend(untried.next().map(|peer| async move { (peer, attempt(peer, mode).await) }));
         tokio::select! {
             biased;
             finished = attempts.next() => match finished {
-                Some((peer, Ok(stream))) => return Ok((stream, peer)),
+                Some((peer, Ok(stream))) => return Ok((peer, stream)),
                 Some((peer, Err(error))) => failures.push((peer, error)),
                 None => return Err(decisive_error(failures)),
             },
@@ -156,6 +199,25 @@ impl io::Write for NonBlockingWriter<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_port_is_probed_without_a_connection() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let peer = listener.local_addr().unwrap();
+        let time_left = Duration::from_secs(60);
+        for addresses in [&[peer][..], &[peer, peer]] {
+            let reached = reach(addresses, time_left, ConnectMode::ProbePort).await.unwrap();
+            assert!(matches!(reached, (address, None) if address == peer));
+        }
+        let opened = connect_tcp(&[peer], time_left).await.unwrap();
+        let (_, first_client) = listener.accept().await.unwrap();
+        assert_eq!(first_client, opened.local_addr().unwrap());
+
+        drop(listener);
+        let error = reach(&[peer], time_left, ConnectMode::ProbePort).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+    }
 
     #[test]
     fn a_refusal_decides_unless_an_address_could_not_be_tried() {

@@ -2,9 +2,9 @@
 //!
 //! A resolver that fails says nothing about the target: Docker with systemd-resolved returns SERVFAIL for the
 //! name of a stopped container, as does a broken name server for a running one. The last address tells them
-//! apart. Another server may have it by now, so it gets a connection but no probe, and can only fail.
+//! apart. Another server may have it by now, so only its port is probed, and it can only fail.
 
-use super::connection::{connect_tcp, is_local_shortage};
+use super::connection::{ConnectMode, is_local_shortage, reach};
 use muster_core::network::parse_ip_literal;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ pub(super) fn address(name: &str, port: u16) -> Option<SocketAddr> {
 
 /// Returns why `peer` accepts no connection, unless it does or the node cannot try. Sends nothing.
 pub(super) async fn connect_failure(peer: SocketAddr, timeout: Duration) -> Option<io::Error> {
-    let connected = tokio::time::timeout(timeout, connect_tcp(&[peer], timeout)).await;
+    let connected = tokio::time::timeout(timeout, reach(&[peer], timeout, ConnectMode::ProbePort)).await;
     let error = connected.unwrap_or_else(|elapsed| Err(elapsed.into())).err()?;
     (!is_local_shortage(&error)).then_some(error)
 }

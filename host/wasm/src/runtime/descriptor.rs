@@ -1,6 +1,6 @@
 //! Validation of a plugin's descriptor.
 
-use crate::bindings::since_v0_1_7::types;
+use crate::bindings::since_v0_1_8::types;
 use muster_core::plugin::{Descriptor, SettingError, SettingKind, SettingSpec};
 use std::collections::BTreeSet;
 

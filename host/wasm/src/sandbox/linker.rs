@@ -1,6 +1,6 @@
 //! Links the host functions that a manifest grants.
 
-use crate::bindings::since_v0_1_7::{
+use crate::bindings::since_v0_1_8::{
     candidates, dial, fetch, files, host, names, ports, question, state, tls, udp, usage, validation,
 };
 use crate::policy::manifest::PluginManifest;

@@ -1,6 +1,6 @@
 //! The worlds that a plugin can implement, so that loading, pooling and limits are implemented once.
 
-use crate::bindings::since_v0_1_7::{
+use crate::bindings::since_v0_1_8::{
     config_validator, event_hook, health_check, health_probe, member_lookup, push_filter, types,
 };
 use crate::sandbox::guest_state::GuestState;

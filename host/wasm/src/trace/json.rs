@@ -1,6 +1,6 @@
 //! JSON encoding of the values exchanged between host and guest.
 
-use crate::bindings::since_v0_1_7::{
+use crate::bindings::since_v0_1_8::{
     candidates::{Column, Instance},
     dial::{self, DialError},
     fetch::{self, FetchError, Response},

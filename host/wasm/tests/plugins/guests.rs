@@ -648,7 +648,7 @@ guests! {
         async fn is_rejected_with_the_name_of_the_import(stage) {
             let error = stage.load("asks_for_more", manifest()).await.unwrap_err();
             let LoadError::NotGranted { import, .. } = &error else { panic!("{error}") };
-            assert_eq!(import, "muster:plugin/files@0.1.7");
+            assert_eq!(import, "muster:plugin/files@0.1.8");
             assert!(error.to_string().contains("it cannot be granted to a health-check"), "{error}");
         }
     }

@@ -13,10 +13,10 @@ async fn a_component_can_be_inspected_without_a_host() {
     let bytes = component("well_behaved").await;
     let info = inspect(&bytes).unwrap();
     assert_eq!(info.kind, PluginKind::HealthCheck);
-    assert_eq!(info.world, "muster:plugin/health-check@0.1.7");
-    assert!(info.imports.iter().any(|import| import == "muster:plugin/dial@0.1.7"), "{info:?}");
+    assert_eq!(info.world, "muster:plugin/health-check@0.1.8");
+    assert!(info.imports.iter().any(|import| import == "muster:plugin/dial@0.1.8"), "{info:?}");
     assert!(!info.imports.iter().any(|import| import.starts_with("wasi:sockets")), "{info:?}");
-    assert!(info.exports.iter().any(|export| export == "muster:plugin/checker@0.1.7"), "{info:?}");
+    assert!(info.exports.iter().any(|export| export == "muster:plugin/checker@0.1.8"), "{info:?}");
     assert_eq!((info.size, info.sha256.len()), (bytes.len(), 64));
 }
 

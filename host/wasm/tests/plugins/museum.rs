@@ -136,9 +136,15 @@ async fn the_lookup_of_0_1_0_loads_and_reads_its_file() {
 }
 
 #[tokio::test]
-async fn the_lookup_of_0_1_7_loads_and_resolves_its_name() {
+async fn the_lookups_since_0_1_7_load_and_resolve_their_name() {
+    for version in ["0.1.7", "0.1.8"] {
+        Box::pin(assert_resolves_its_name(version)).await;
+    }
+}
+
+async fn assert_resolves_its_name(version: &str) {
     let fixture = HostFixture::new().await;
-    load(&fixture, "0.1.7", "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
+    load(&fixture, version, "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
         .await;
     let settings = [("name", "m.example"), ("records", "address")];
     let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -182,7 +188,7 @@ async fn name_server() -> std::net::SocketAddr {
 
 #[tokio::test]
 async fn archived_checks_and_filters_load_and_work() {
-    for version in [OLDEST_VERSION, "0.1.7"] {
+    for version in [OLDEST_VERSION, "0.1.7", "0.1.8"] {
         let fixture = HostFixture::new().await;
         load(&fixture, version, "TCP", PluginKind::HealthCheck, |_| {}).await;
         let check = fixture.host.health_check("TCP").unwrap();

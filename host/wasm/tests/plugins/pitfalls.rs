@@ -102,7 +102,7 @@ async fn pitfall_5_failed_instance_is_never_reused() {
 /// QuickJS expects a number where the ABI has 64 bits, and `from` is a WIT keyword.
 #[test]
 fn pitfall_7_interfaces_have_no_64_bit_integers() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.7");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.8");
     let mut scanned = 0;
     for file in std::fs::read_dir(dir).unwrap().flatten().filter(|file| file.path().extension().is_some()) {
         let text = std::fs::read_to_string(file.path()).unwrap();

@@ -1,6 +1,6 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
-use crate::bindings::since_v0_1_7::fetch::FetchError;
+use crate::bindings::since_v0_1_8::fetch::FetchError;
 use crate::net::tls::TlsHandshake;
 use http::Uri;
 use muster_core::network::parse_ip_literal;

@@ -11,10 +11,11 @@ mod request;
 mod transport;
 
 use super::dial::connect_target;
-use crate::bindings::since_v0_1_7::fetch::{FetchError, Host, Request, Response, SecureError};
-use crate::bindings::since_v0_1_7::tls::Certificate;
+use crate::bindings::since_v0_1_8::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::bindings::since_v0_1_8::tls::Certificate;
 use crate::call_clock;
 use crate::input::sealed_secrets::{self, CallSecrets};
+use crate::net::connection::ConnectMode;
 use crate::net::task::on_task;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use crate::own_trouble::OwnTrouble;
@@ -297,7 +298,8 @@ impl CallState {
         deadline: Option<Instant>,
     ) -> Result<TcpStream, FetchError> {
         let timeout = deadline.map(|deadline| deadline.saturating_duration_since(call_clock::now()));
-        let stream = connect_target(self, timeout).await.map_err(connect_error)?;
+        let stream = connect_target(self, timeout, ConnectMode::Open).await.map_err(connect_error)?;
+        let stream = stream.ok_or(FetchError::Unreachable)?;
         mark_if_local(&stream, request)?;
         Ok(stream)
     }

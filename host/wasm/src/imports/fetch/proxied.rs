@@ -4,7 +4,7 @@
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use super::transport::{connect_error, exchange_on, resolve_system};
-use crate::bindings::since_v0_1_7::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_8::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::proxy::HttpProxy;
 use crate::net::tls::TlsHandshake;
@@ -34,7 +34,7 @@ pub(super) async fn exchange(
     };
     let authority = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
     let addresses = resolve_system(&proxy.host, proxy.port).await.map_err(|error| failed(&proxy, error))?;
-    let (mut stream, _) =
+    let mut stream =
         connect_tcp(&addresses, time_left).await.map_err(|error| failed(&proxy, connect_error(error)))?;
     // The proxy may run on a node's machine, where its connections look like those of a local caller.
     request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));

@@ -4,7 +4,7 @@
 //! first words; see `MALFORMED_REQUEST` in `script-check`. Do not reword them.
 
 use super::destination::FetchDestination;
-use crate::bindings::since_v0_1_7::fetch::{FetchError, Request};
+use crate::bindings::since_v0_1_8::fetch::{FetchError, Request};
 use crate::sanitize::one_line;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::Full;

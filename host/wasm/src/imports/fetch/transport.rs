@@ -2,7 +2,7 @@
 
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
-use crate::bindings::since_v0_1_7::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_8::fetch::{FetchError, Response, SecureError};
 use crate::call_clock;
 use crate::net::connection::connect_tcp;
 use crate::net::tls::identity::ClientIdentity;
@@ -92,7 +92,7 @@ pub(super) async fn exchange(
         FetchPeer::Addresses(addresses) => addresses,
         FetchPeer::Name(name, port) => resolve_system(&name, port).await?,
     };
-    let (stream, _) = connect_tcp(&addresses, time_left).await.map_err(connect_error)?;
+    let stream = connect_tcp(&addresses, time_left).await.map_err(connect_error)?;
     mark_if_local(&stream, &mut request)?;
     exchange_on(stream, tls, request, max_body).await
 }
@@ -218,7 +218,7 @@ async fn collect(
 }
 
 pub(super) fn connect_error(error: io::Error) -> FetchError {
-    use crate::bindings::since_v0_1_7::dial::DialError;
+    use crate::bindings::since_v0_1_8::dial::DialError;
     match crate::imports::dial::dial_error(error) {
         DialError::Refused => FetchError::Refused,
         DialError::TimedOut => FetchError::TimedOut,

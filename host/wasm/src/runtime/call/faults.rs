@@ -2,7 +2,7 @@
 
 use super::report::{CallFailure, CallReport};
 use super::request::GuestError;
-use crate::bindings::since_v0_1_7::types;
+use crate::bindings::since_v0_1_8::types;
 use crate::error::FaultKind;
 use crate::own_trouble::OwnTrouble;
 use crate::policy::denial::AccessDenial;

@@ -14,6 +14,7 @@ use super::plugin::{GuestInstance, LoadedPlugin, OutOfCpu};
 use crate::PluginError;
 use crate::call_clock::{self, MAX_DELAY, thread_cpu_time, timeout_at};
 use crate::imports::{dial, probe_prefix};
+use crate::net::connection::ConnectMode;
 use crate::net::route::TargetRoute;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
@@ -211,7 +212,7 @@ async fn call_with_limits<E: GuestExport>(
     {
         // The guest connects by itself, and would wait for a silent address, so the name resolves to one that
         // accepts. If none does, the guest finds that out too.
-        let _ = Box::pin(dial::connect_target(&mut call, Some(deadline / 2))).await;
+        let _ = Box::pin(dial::connect_target(&mut call, Some(deadline / 2), ConnectMode::ProbePort)).await;
     }
     let _running = plugin.shared.ticker.running();
     // An instance that has replayed a tape must not serve live calls.

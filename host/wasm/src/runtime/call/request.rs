@@ -1,6 +1,6 @@
 //! The parameters of a call: the export to invoke, what it may access, and its limits.
 
-use crate::bindings::since_v0_1_7::types;
+use crate::bindings::since_v0_1_8::types;
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::handover::Handover;

@@ -10,9 +10,9 @@
 //! guest read its target or the remaining time, or sent more to the target. A probe that still deviates from
 //! the prefix is retried without the cache, and the cache is disabled for the plugin.
 
-use crate::bindings::since_v0_1_7::dial::{self, DialError};
-use crate::bindings::since_v0_1_7::fetch::{self, Request, Response};
-use crate::net::connection::TargetConnection;
+use crate::bindings::since_v0_1_8::dial::{self, DialError};
+use crate::bindings::since_v0_1_8::fetch::{self, Request, Response};
+use crate::net::connection::{ConnectMode, TargetConnection};
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::connection_pool::PooledConnection;
 use muster_core::plugin::{Settings, Verdict};
@@ -49,8 +49,8 @@ pub(crate) enum ResponseDetail {
 /// A host call in a prefix, with its arguments. May contain a secret, so it implements `Debug` only in tests.
 #[cfg_attr(test, derive(Debug))]
 pub(crate) enum PrefixCall {
-    /// `dial.connect`
-    Connect(Option<u32>),
+    /// `dial.connect` or `dial.probe-port`
+    Connect(Option<u32>, ConnectMode),
     /// `dial.write`
     Write(Vec<u8>),
     /// `dial.read`
@@ -283,7 +283,7 @@ impl PrefixRecorder {
         let is_first = calls.is_empty();
         let is_connected = *on_pooled || !calls.is_empty();
         let belongs = match &call {
-            PrefixCall::Connect(_) | PrefixCall::Fetch(..) => is_first && !is_connected,
+            PrefixCall::Connect(..) | PrefixCall::Fetch(..) => is_first && !is_connected,
             PrefixCall::Write(bytes) => {
                 self.sent += bytes.len();
                 is_connected && self.sent <= MAX_PREFIX_SEND_BYTES

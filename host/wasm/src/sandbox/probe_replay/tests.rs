@@ -1,5 +1,5 @@
 use super::*;
-use crate::bindings::since_v0_1_7::fetch::Response;
+use crate::bindings::since_v0_1_8::fetch::Response;
 use muster_core::plugin::Outcome;
 
 /// Returns the prefix recorded from these calls, each paired with whether it succeeded.
@@ -27,26 +27,32 @@ fn fetch() -> PrefixCall {
 #[test]
 fn prefix_ends_with_the_first_response() {
     let calls = vec![
-        (PrefixCall::Connect(None), true),
+        (PrefixCall::Connect(None, ConnectMode::Open), true),
         (write("a"), true),
         (PrefixCall::Read(9), true),
         (write("b"), true),
     ];
     assert_eq!(
         recorded(calls).unwrap(),
-        format!("{:?}", [PrefixCall::Connect(None), write("a"), PrefixCall::Read(9)])
+        format!("{:?}", [PrefixCall::Connect(None, ConnectMode::Open), write("a"), PrefixCall::Read(9)])
     );
-    let fetched = vec![(fetch(), true), (PrefixCall::Connect(None), true)];
+    let fetched = vec![(fetch(), true), (PrefixCall::Connect(None, ConnectMode::Open), true)];
     assert_eq!(recorded(fetched).unwrap(), format!("{:?}", [fetch()]));
-    let twice =
-        vec![(PrefixCall::Connect(Some(5)), true), (PrefixCall::Connect(None), true), (write("a"), true)];
-    assert_eq!(recorded(twice).unwrap(), format!("{:?}", [PrefixCall::Connect(Some(5))]));
+    let twice = vec![
+        (PrefixCall::Connect(Some(5), ConnectMode::Open), true),
+        (PrefixCall::Connect(None, ConnectMode::Open), true),
+        (write("a"), true),
+    ];
+    assert_eq!(recorded(twice).unwrap(), format!("{:?}", [PrefixCall::Connect(Some(5), ConnectMode::Open)]));
 }
 
 #[test]
 fn failed_or_empty_prefix_is_not_recorded() {
-    assert_eq!(recorded(vec![(PrefixCall::Connect(None), false)]), None);
-    assert_eq!(recorded(vec![(PrefixCall::Connect(None), true), (PrefixCall::Read(9), false)]), None);
+    assert_eq!(recorded(vec![(PrefixCall::Connect(None, ConnectMode::Open), false)]), None);
+    assert_eq!(
+        recorded(vec![(PrefixCall::Connect(None, ConnectMode::Open), true), (PrefixCall::Read(9), false)]),
+        None
+    );
     assert_eq!(recorded(Vec::new()), None);
     assert!(ProbeReplay::Disabled.into_update().is_none());
 }
@@ -54,12 +60,13 @@ fn failed_or_empty_prefix_is_not_recorded() {
 #[test]
 fn oversized_write_is_excluded_from_the_prefix() {
     let long = write(&"x".repeat(MAX_PREFIX_SEND_BYTES + 1));
-    let calls = vec![(PrefixCall::Connect(None), true), (long, true), (PrefixCall::Read(9), true)];
-    assert_eq!(recorded(calls).unwrap(), format!("{:?}", [PrefixCall::Connect(None)]));
+    let calls =
+        vec![(PrefixCall::Connect(None, ConnectMode::Open), true), (long, true), (PrefixCall::Read(9), true)];
+    assert_eq!(recorded(calls).unwrap(), format!("{:?}", [PrefixCall::Connect(None, ConnectMode::Open)]));
 }
 
 fn cached_entry() -> Arc<ReplayEntry> {
-    entry_with(false, vec![PrefixCall::Connect(None), PrefixCall::Read(9)])
+    entry_with(false, vec![PrefixCall::Connect(None, ConnectMode::Open), PrefixCall::Read(9)])
 }
 
 fn entry_with(on_pooled: bool, calls: Vec<PrefixCall>) -> Arc<ReplayEntry> {
@@ -70,7 +77,7 @@ fn entry_with(on_pooled: bool, calls: Vec<PrefixCall>) -> Arc<ReplayEntry> {
 fn executed(cached_entry: &Arc<ReplayEntry>, text: &str) -> ProbeReplay {
     let calls = &cached_entry.prefix.calls;
     let reply = |call: &PrefixCall| match call {
-        PrefixCall::Connect(_) => PrefixReply::Connected(Ok(())),
+        PrefixCall::Connect(..) => PrefixReply::Connected(Ok(())),
         _ => PrefixReply::Read(Ok(text.into())),
     };
     let replies = calls.iter().map(reply).collect();
@@ -96,7 +103,7 @@ fn cached_verdict(mut replay: ProbeReplay) -> Option<Verdict> {
 #[test]
 fn replies_are_returned_in_order_to_matching_calls() {
     let mut replay = executed(&cached_entry(), "a");
-    let connected = replay.next_reply(|call| matches!(call, PrefixCall::Connect(_)));
+    let connected = replay.next_reply(|call| matches!(call, PrefixCall::Connect(..)));
     assert!(matches!(connected, Ok(Some(PrefixReply::Connected(Ok(_))))));
     let read = replay.next_reply(|call| matches!(call, PrefixCall::Read(9)));
     assert!(matches!(read, Ok(Some(PrefixReply::Read(Ok(bytes)))) if bytes == b"a"));
@@ -179,7 +186,7 @@ fn failures_long_responses_and_full_http_responses_are_not_cached() {
     );
     assert_eq!(
         target_response(
-            &[PrefixCall::Connect(None)],
+            &[PrefixCall::Connect(None, ConnectMode::Open)],
             &[PrefixReply::Connected(Err(DialError::Refused))].into()
         ),
         None
@@ -201,7 +208,8 @@ fn cache_is_keyed_by_settings_and_limited() {
     let is_cached =
         |settings: &Arc<Settings>| matches!(cache.lookup(settings, false), ProbeReplay::Cached(_));
     let insert = |settings: &Arc<Settings>| {
-        let recorded = ProbePrefix { on_pooled: false, calls: vec![PrefixCall::Connect(None)] };
+        let recorded =
+            ProbePrefix { on_pooled: false, calls: vec![PrefixCall::Connect(None, ConnectMode::Open)] };
         cache.update(settings, false, ReplayCacheUpdate::Prefix(recorded), &verdict);
     };
     assert!(!is_cached(&settings));

@@ -84,7 +84,7 @@ fn lenient_mode_serves_any_call() {
     let tape = TraceTape::lenient(recorded(), false, 7);
     assert_eq!(replay_call(&tape, "host.remaining-ms", 99), Ok(0));
     assert!(
-        tape.begin_step::<Result<u32, crate::bindings::since_v0_1_7::dial::DialError>>(
+        tape.begin_step::<Result<u32, crate::bindings::since_v0_1_8::dial::DialError>>(
             "dial.connect",
             |_| { Value::Null }
         )

@@ -1,4 +1,4 @@
-//! Bindings for `muster:plugin@0.1.7`: six worlds that share one set of types. Wasmtime also links
+//! Bindings for `muster:plugin@0.1.8`: six worlds that share one set of types. Wasmtime also links
 //! components of every older 0.1 version against them.
 
 #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]
@@ -6,7 +6,7 @@
 /// The `health-check` world. Defines `types`, `host`, and all imports of health checks but `question`.
 pub mod health_check {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/health-check",
         imports: {
             "muster:plugin/host": trappable,
@@ -30,7 +30,7 @@ pub mod health_check {
 /// The `health-probe` world. Defines `question`.
 pub mod health_probe {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/health-probe",
         imports: { "muster:plugin/question": trappable, default: async | trappable },
         exports: { default: async },
@@ -53,7 +53,7 @@ pub mod health_probe {
 /// The `member-lookup` world. Defines `files` and `names`.
 pub mod member_lookup {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/member-lookup",
         additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: async | trappable },
@@ -71,7 +71,7 @@ pub mod member_lookup {
 /// The `push-filter` world. Defines `candidates`.
 pub mod push_filter {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/push-filter",
         additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: trappable },
@@ -89,7 +89,7 @@ pub mod push_filter {
 /// The `event-hook` world.
 pub mod event_hook {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/event-hook",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -106,7 +106,7 @@ pub mod event_hook {
 /// The `config-validator` world.
 pub mod config_validator {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.7",
+        path: "../../wit/since_v0.1.8",
         world: "muster:plugin/config-validator",
         imports: { default: async | trappable },
         exports: { default: async },
