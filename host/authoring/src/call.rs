@@ -7,9 +7,10 @@ use muster_command::arguments::{PluginSettingsArgs, deadline, parse_host_port};
 use muster_command::exit;
 use muster_command::output::count;
 use muster_core::ServiceKey;
-use muster_core::health::CHECK_TIMEOUT;
+use muster_core::health::{CHECK_TIMEOUT, HIDING_CHECK_TIMEOUT};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target, Verdict};
+use muster_core::service::DATABASE_CHECKERS;
 use muster_core::text::truncate_chars;
 use muster_rollout::plugins::{PluginComponent, SCRIPT_CHECK};
 use muster_settings::declaration::read_script;
@@ -50,7 +51,7 @@ pub(crate) struct PluginCallArgs {
     /// Health check: file with the script of SCRIPT, for which the output shows what was sent and received
     #[arg(long, value_name = "FILE")]
     script: Option<PathBuf>,
-    /// Timeout for the call [default: 500ms for a health check, as on a node, and otherwise 3s]
+    /// Timeout for the call [default: 500ms for MYSQL, POSTGRES and REDIS, as on a node, and otherwise 3s]
     #[arg(long, value_parser = deadline)]
     deadline: Option<Duration>,
     /// Settings file that provides [secrets] (as secret:NAME), [plugins.grants] and lookup.name-server
@@ -246,9 +247,11 @@ impl PluginCallArgs {
         node_settings: &Settings,
         settings: Arc<plugin::Settings>,
     ) -> Result<Result<LiveCall, Verdict>, Failure> {
+        let is_database_check = DATABASE_CHECKERS.contains(&loaded.descriptor.name.as_str());
         // With more time than on a node, a check would pass a target that the node fails.
         let deadline = self.deadline.unwrap_or(match loaded.kind {
-            PluginKind::HealthCheck => Duration::from_millis(CHECK_TIMEOUT.0),
+            PluginKind::HealthCheck if is_database_check => Duration::from_millis(CHECK_TIMEOUT.0),
+            PluginKind::HealthCheck => Duration::from_millis(HIDING_CHECK_TIMEOUT.0),
             _ => DEFAULT_DEADLINE,
         });
         Ok(Ok(match loaded.kind {

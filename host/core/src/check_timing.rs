@@ -66,11 +66,6 @@ pub(crate) fn with_readiness_defaults(metadata: &Metadata) -> Metadata {
     defaults.iter().chain(metadata.iter()).collect()
 }
 
-/// Replaces the parameters for which `--readiness` has its own defaults.
-pub fn apply_readiness_defaults(profile: &mut CheckProfile) {
-    apply(&with_readiness_defaults(&Metadata::default()), profile, &mut []);
-}
-
 /// Returns the interval that `metadata` sets.
 pub(crate) fn interval(metadata: &Metadata) -> Option<Millis> {
     read(metadata, &INTERVAL).map(|value| Millis(value.into()))

@@ -1,11 +1,13 @@
 //! Health check parameters, their resolution from rules, and the effect of verdicts.
 
 use crate::check_binding::{BindingScope, CheckBinding, StoredBinding};
+use crate::check_timing;
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::{CheckSource, NamedCheck, SelectedCheck};
 use crate::plugin::Outcome;
+use crate::readiness::Readiness;
 use crate::scope::Scope;
 use crate::service::ServiceMetadata;
 use crate::switches::{HealthParams, Switches};
@@ -16,10 +18,18 @@ use std::sync::Arc;
 
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
+/// Default timeout of a check that hides failing instances. A health page that queries a busy database easily
+/// takes 500 ms, and hiding its instance adds to the load on the others. Source: the timeout of `--readiness`.
+pub const HIDING_CHECK_TIMEOUT: Millis = Millis(3_000);
 /// Minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_CHECK_DELAY: Millis = Millis(2_000);
 /// Maximum random addition to the first delay, biased low. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_CHECK_SPREAD: Millis = Millis(5_000);
+
+/// The values of [`ParamOrigin::source`] for a parameter that neither a rule nor the check sets.
+const SWITCHES: &str = "switches";
+const NACOS_DEFAULT: &str = "Nacos default";
+const MUSTER_DEFAULT: &str = "Muster default";
 
 /// Parameters that one rule sets. Unset ones are inherited from less specific rules.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -240,20 +250,41 @@ impl CheckRules {
                 source: CheckSource::Named { name: name.clone(), rule: scope.describe() },
                 facts: check.facts.clone(),
                 probes_batches: check.settings.batches().unwrap_or(false),
-                binding: None,
+                ..SelectedCheck::default()
             },
             (None, None) => SelectedCheck::default(),
         });
         bound.chain(last).map(move |mut check| {
             if let Some(stored) = stored {
                 check.facts.add_from(&stored.metadata);
-                check.facts.metadata.extend(stored.records_primary().then(|| crate::facts::ROLE.to_owned()));
+                check.has_primary_record = stored.records_primary();
+                check.facts.metadata.extend(check.has_primary_record.then(|| crate::facts::ROLE.to_owned()));
             }
             check
         })
     }
 
-    /// Returns the parameters for `cluster` of `service` with checker `kind`.
+    /// Returns the parameters of `check` in `cluster` of `service`, and the source of each.
+    pub fn profile(
+        &self,
+        switches: &Switches,
+        service: &ServiceKey,
+        cluster: &str,
+        check: &SelectedCheck,
+    ) -> (CheckProfile, Vec<ParamOrigin>) {
+        let settings = &check.settings;
+        let (mut profile, mut origins) = self.explain(switches, service, cluster, &settings.checker.kind);
+        let has_readiness = check.readiness() == Readiness::Full;
+        let timing = has_readiness.then(|| check_timing::with_readiness_defaults(&settings.metadata));
+        check_timing::apply(timing.as_ref().unwrap_or(&settings.metadata), &mut profile, &mut origins);
+        // Failover tools are tuned to the time in which a primary's failure is noticed.
+        if check.hides_failing() && !check.has_primary_record {
+            extend_default_timeout(&mut profile, &mut origins);
+        }
+        (profile, origins)
+    }
+
+    /// Returns the parameters that the rules give `cluster` of `service` with checker `kind`.
     pub fn resolve(
         &self,
         switches: &Switches,
@@ -276,37 +307,45 @@ impl CheckRules {
             self.rules.iter().rev().filter(|rule| rule.scope.covers_cluster(service, cluster)).collect();
         let mut origins = Vec::new();
         let params = interval_params(switches, kind);
-        let from_switches = "switches";
-        let nacos = "Nacos default";
-        let muster = "Muster default";
         let mut resolver = ParamResolver { layers: &layers, origins: &mut origins };
         let profile = CheckProfile {
-            rise: resolver.resolve("rise", |l| l.rise, switches.check_times, from_switches),
-            fall: resolver.resolve("fall", |l| l.fall, switches.check_times, from_switches),
-            min_interval: resolver.resolve(
-                "minInterval",
-                |l| l.min_interval,
-                Millis(params.min),
-                from_switches,
+            rise: resolver.resolve("rise", |l| l.rise, switches.check_times, SWITCHES),
+            fall: resolver.resolve("fall", |l| l.fall, switches.check_times, SWITCHES),
+            min_interval: resolver.resolve("minInterval", |l| l.min_interval, Millis(params.min), SWITCHES),
+            max_interval: resolver.resolve("maxInterval", |l| l.max_interval, Millis(params.max), SWITCHES),
+            factor: resolver.resolve("factor", |l| l.factor, params.factor, SWITCHES),
+            timeout: resolver.resolve("timeout", |l| l.timeout, CHECK_TIMEOUT, NACOS_DEFAULT),
+            first_delay: resolver.resolve("firstDelay", |l| l.first_delay, FIRST_CHECK_DELAY, NACOS_DEFAULT),
+            first_spread: resolver.resolve(
+                "firstSpread",
+                |l| l.first_spread,
+                FIRST_CHECK_SPREAD,
+                NACOS_DEFAULT,
             ),
-            max_interval: resolver.resolve(
-                "maxInterval",
-                |l| l.max_interval,
-                Millis(params.max),
-                from_switches,
+            jitter: resolver.resolve("jitter", |l| l.jitter, 0.0, NACOS_DEFAULT),
+            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 2, MUSTER_DEFAULT),
+            flap_half_life: resolver.resolve("flapHalfLife", |l| l.flap_half_life, Millis(0), MUSTER_DEFAULT),
+            flap_suppress: resolver.resolve(
+                "flapSuppress",
+                |l| l.flap_suppress,
+                FLAP_SUPPRESS,
+                MUSTER_DEFAULT,
             ),
-            factor: resolver.resolve("factor", |l| l.factor, params.factor, from_switches),
-            timeout: resolver.resolve("timeout", |l| l.timeout, CHECK_TIMEOUT, nacos),
-            first_delay: resolver.resolve("firstDelay", |l| l.first_delay, FIRST_CHECK_DELAY, nacos),
-            first_spread: resolver.resolve("firstSpread", |l| l.first_spread, FIRST_CHECK_SPREAD, nacos),
-            jitter: resolver.resolve("jitter", |l| l.jitter, 0.0, nacos),
-            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 2, muster),
-            flap_half_life: resolver.resolve("flapHalfLife", |l| l.flap_half_life, Millis(0), muster),
-            flap_suppress: resolver.resolve("flapSuppress", |l| l.flap_suppress, FLAP_SUPPRESS, muster),
-            flap_reuse: resolver.resolve("flapReuse", |l| l.flap_reuse, FLAP_REUSE, muster),
+            flap_reuse: resolver.resolve("flapReuse", |l| l.flap_reuse, FLAP_REUSE, MUSTER_DEFAULT),
         };
         (profile, origins)
     }
+}
+
+/// Replaces a timeout that nothing sets by [`HIDING_CHECK_TIMEOUT`], or by a shorter interval that is set.
+fn extend_default_timeout(profile: &mut CheckProfile, origins: &mut [ParamOrigin]) {
+    let has_interval = origins.iter().any(|one| one.field == "maxInterval" && one.source != SWITCHES);
+    let is_default_timeout = |one: &&mut ParamOrigin| one.field == "timeout" && one.source == NACOS_DEFAULT;
+    let Some(origin) = origins.iter_mut().find(is_default_timeout) else { return };
+    let limit = if has_interval { profile.max_interval } else { HIDING_CHECK_TIMEOUT };
+    profile.timeout = limit.clamp(CHECK_TIMEOUT, HIDING_CHECK_TIMEOUT);
+    origin.value = profile.timeout.to_string();
+    origin.source = MUSTER_DEFAULT.to_owned();
 }
 
 struct ParamResolver<'a> {

@@ -59,6 +59,8 @@ pub struct SelectedCheck {
     pub probes_batches: bool,
     /// The binding that it comes from.
     pub binding: Option<Arc<CheckBinding>>,
+    /// Whether the cluster keeps a record of its service's primary.
+    pub has_primary_record: bool,
 }
 
 impl SelectedCheck {
@@ -75,6 +77,14 @@ impl SelectedCheck {
     /// Returns how it treats newcomers.
     pub fn readiness(&self) -> Readiness {
         self.bound().map_or_else(|| self.settings.readiness(), BoundCheck::effective_readiness)
+    }
+
+    /// Returns whether it leaves failing instances out of the lists. A binding without the option does that
+    /// to ephemeral instances.
+    pub fn hides_failing(&self) -> bool {
+        let binds_ephemeral =
+            self.binding.as_ref().is_some_and(|one| one.stored.scope.instances.includes(true));
+        self.settings.hide_failing().unwrap_or(binds_ephemeral)
     }
 
     /// Returns the port at which it probes `instance`.

@@ -24,7 +24,7 @@ fn run_script(settings: &Value, arguments: &[&str]) -> Value {
 fn the_faults_of_a_plugin_are_those_in_the_manual_with_the_timeout_of_a_node() {
     let (code, output) = probe_run(&["HTTP", "--faults"]);
     assert_eq!(code, Some(0), "{output}");
-    assert!(output.contains("no response within 500 ms"), "{output}");
+    assert!(output.contains("no response within 3000 ms"), "{output}");
     let page = include_str!("../../../host/docs/reference/plugin-tools.md");
     assert!(page.contains(output.trim()), "{output}");
 }

@@ -76,6 +76,8 @@ types! {
         pub cluster_name: Option<String>,
         /// Gives the `defaultTiming` of a check with `readiness`.
         pub readiness: Option<bool>,
+        /// Gives the `defaultTiming` of a check that hides failing instances.
+        pub hide_failing: Option<bool>,
     }
 
     pub struct CheckType {

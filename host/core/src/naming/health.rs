@@ -101,7 +101,10 @@ impl Naming {
         instance: &Instance,
         settings: ClusterSettings,
     ) -> (Target, Arc<CheckerSettings>, Millis) {
-        let check = SelectedCheck { settings, ..SelectedCheck::default() };
+        let mut metadata = self.registry.view(service).metadata.cloned().unwrap_or_default();
+        metadata.clusters.insert(instance.cluster.to_string(), settings.clone());
+        let has_primary_record = metadata.records_primary();
+        let check = SelectedCheck { settings, has_primary_record, ..SelectedCheck::default() };
         let (profile, _) = self.checks.profile(service, &instance.cluster, &check);
         (check.target(service, instance), Arc::new(check.settings.checker), profile.timeout)
     }

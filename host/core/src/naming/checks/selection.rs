@@ -4,7 +4,6 @@ use super::groups::GroupKey;
 use super::{HealthChecks, Subject};
 use crate::check_binding::ALLOW_EMPTY_STAMP;
 use crate::check_state::Coverage;
-use crate::check_timing;
 use crate::cluster::owner::hash;
 use crate::facts::FactSelection;
 use crate::health::{CheckProfile, ParamOrigin};
@@ -13,7 +12,6 @@ use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
-use crate::readiness::Readiness;
 use crate::rollout::fingerprint;
 use crate::service::CheckerSettings;
 use crate::time::Millis;
@@ -114,13 +112,7 @@ impl HealthChecks {
         cluster: &str,
         check: &SelectedCheck,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
-        let settings = &check.settings;
-        let (mut profile, mut origins) =
-            self.rules.explain(&self.switches, service, cluster, &settings.checker.kind);
-        let has_readiness = check.readiness() == Readiness::Full;
-        let timing = has_readiness.then(|| check_timing::with_readiness_defaults(&settings.metadata));
-        check_timing::apply(timing.as_ref().unwrap_or(&settings.metadata), &mut profile, &mut origins);
-        (profile, origins)
+        self.rules.profile(&self.switches, service, cluster, check)
     }
 
     pub(in crate::naming) fn forget_service(&mut self, service: &ServiceKey) {

@@ -1,8 +1,10 @@
 //! Replacing the check rules of a running node.
 
 use super::*;
-use crate::named_check::NamedCheck;
-use crate::service::ClusterSettings;
+use crate::check_timing::{INTERVAL, TIMEOUT};
+use crate::named_check::{NamedCheck, SelectedCheck};
+use crate::service::{ClusterSettings, KEY_HIDE_FAILING};
+use crate::switches::Switches;
 
 /// Binds a check of this type to every service.
 fn bound(kind: &str, overrides: CheckOverrides) -> CheckRules {
@@ -138,4 +140,27 @@ fn probe_or_second_opinion_that_outlives_its_check_changes_nothing() {
     node.report(Outcome::FailedNow);
     assert!(node.listed()[0].1 && node.opinion_requests.is_empty());
     assert_eq!(node.naming.counters().checks_running, 0);
+}
+
+#[test]
+fn a_check_that_hides_failing_instances_waits_longer_by_default() {
+    let timeout_of = |overrides: CheckOverrides, metadata: &[(&str, &str)], has_primary_record| {
+        let rules = CheckRules::new(vec![CheckRule { overrides, ..CheckRule::default() }]);
+        let settings = ClusterSettings { metadata: metadata.iter().copied().collect(), ..Default::default() };
+        let check = SelectedCheck { settings, has_primary_record, ..SelectedCheck::default() };
+        rules.profile(&Switches::default(), &web(), "DEFAULT", &check).0.timeout.0
+    };
+    let hides = (KEY_HIDE_FAILING, "true");
+    let none = CheckOverrides::default;
+    assert_eq!(timeout_of(none(), &[hides], false), 3_000);
+    assert_eq!(timeout_of(none(), &[], false), 500, "a check from Nacos's API");
+    assert_eq!(timeout_of(none(), &[hides], true), 500, "a service with a recorded primary");
+    assert_eq!(timeout_of(none(), &[hides, (INTERVAL.0, "1000")], false), 1_000);
+    assert_eq!(timeout_of(none(), &[hides, (INTERVAL.0, "10000")], false), 3_000);
+    assert_eq!(timeout_of(none(), &[hides, (TIMEOUT.0, "200")], false), 200);
+    for (max_interval, expected) in [(2_000, 2_000), (100, 500)] {
+        let rule = CheckOverrides { max_interval: Some(Millis(max_interval)), ..none() };
+        assert_eq!(timeout_of(rule, &[hides], false), expected);
+    }
+    assert_eq!(timeout_of(CheckOverrides { timeout: Some(Millis(500)), ..none() }, &[hides], false), 500);
 }

@@ -10,11 +10,14 @@ use crate::http::error::ApiError;
 use crate::http::forms;
 use muster_api::naming::{CheckType, DefaultCheckTiming, HealthChecker};
 use muster_api::reasons::ErrorReason;
+use muster_core::ServiceKey;
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::persist::PREVIOUS_RELEASE;
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
-use muster_core::service::{CheckerSettings, CheckerTooLarge, MAX_CHECKER_BYTES, NO_CHECKER};
-use muster_core::{ServiceKey, check_timing};
+use muster_core::readiness::KEY_READINESS;
+use muster_core::service::{
+    CheckerSettings, CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, MAX_CHECKER_BYTES, NO_CHECKER,
+};
 use muster_wasm::{HealthCheck, PluginHost, SettingsChange, SettingsReport};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -145,16 +148,24 @@ pub(crate) async fn types(call: &Call<'_>) -> Result<Vec<CheckType>, ApiError> {
         // Only a rule for all services covers these names.
         None => (ServiceKey::new("*", "*", "*"), "*"),
     };
-    let has_readiness = call.params.flag("readiness", call.bool_syntax())? == Some(true);
+    let flag = |name| call.params.flag(name, call.bool_syntax());
+    let options = ClusterSettings::default()
+        .with_flag(KEY_READINESS, flag("readiness")?)
+        .with_flag(KEY_HIDE_FAILING, flag("hideFailing")?);
+    let stored = call.app.published().get(&service).and_then(|found| found.snapshot.metadata.clone());
     let rules = call.app.published().check_rules();
     let switches = call.app.naming.switches();
     let types = kinds(call.app).into_iter().filter_map(|name| {
         let plugin = call.app.plugins.health_check(&name)?;
         let descriptor = plugin.descriptor();
-        let mut profile = rules.resolve(&switches, &service, cluster, &name);
-        if has_readiness {
-            check_timing::apply_readiness_defaults(&mut profile);
-        }
+        let checker = CheckerSettings { kind: name.clone(), settings: Settings::new() };
+        // The first database check of a service starts a record.
+        let has_primary_record = stored
+            .as_ref()
+            .is_some_and(|stored| stored.records_primary() || checker.can_follow_replication());
+        let settings = ClusterSettings { checker, ..options.clone() };
+        let check = SelectedCheck { settings, has_primary_record, ..SelectedCheck::default() };
+        let (profile, _) = rules.profile(&switches, &service, cluster, &check);
         Some(CheckType {
             name,
             summary: descriptor.summary.clone(),

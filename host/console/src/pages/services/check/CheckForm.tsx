@@ -15,7 +15,7 @@ import { CheckerFields } from './CheckerFields';
 import { CheckOptions, ClusterOptions, usesClusterOptions } from './CheckOptions';
 import { CheckWarnings, SavedCheckWarnings } from './CheckWarnings';
 import { Comparison, needsForce } from './Comparison';
-import { checkerOf, clusterRequest, hasReadinessTiming, storedFields } from './checkFields';
+import { checkerOf, clusterRequest, HIDE_FAILING, hasReadinessTiming, storedFields } from './checkFields';
 import { MASKED, storedValues, useCheckTypes } from './checkTypes';
 import { destination, type EffectiveCheck, isCopy } from './effectiveCheck';
 import { keepService } from './keepService';
@@ -56,7 +56,8 @@ export function CheckForm(props: Props): JSX.Element {
   const { original: check, missing, subject, instances = [], onUndo, onCancel } = props;
   const draft = useDraft(check);
   const { metadata = '', ...fields } = draft.fields;
-  const types = useCheckTypes({ ...subject, readiness: hasReadinessTiming(fields) });
+  const hideFailing = check.kind === 'cluster' ? fields[HIDE_FAILING] === 'true' : check.binding?.hideFailing !== false;
+  const types = useCheckTypes({ ...subject, readiness: hasReadinessTiming(fields), hideFailing });
   // A result holds only for the check that was tested, even if it arrives after an edit.
   const input = JSON.stringify([destination(check), fields]);
   const [tested, setTested] = useState<{ input: string; tests?: Test[] }>();
