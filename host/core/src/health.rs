@@ -21,6 +21,9 @@ pub const CHECK_TIMEOUT: Millis = Millis(500);
 /// Default timeout of a check that hides failing instances. A health page that queries a busy database easily
 /// takes 500 ms, and hiding its instance adds to the load on the others. Source: the timeout of `--readiness`.
 pub const HIDING_CHECK_TIMEOUT: Millis = Millis(3_000);
+/// Default number of other members that confirm a failure. With five members, a majority then decides: two
+/// members that a firewall keeps from the servers hide no instance.
+pub const SECOND_OPINIONS: u32 = 4;
 /// Minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_CHECK_DELAY: Millis = Millis(2_000);
 /// Maximum random addition to the first delay, biased low. Source: Nacos `HealthCheckTaskV2`.
@@ -323,7 +326,12 @@ impl CheckRules {
                 NACOS_DEFAULT,
             ),
             jitter: resolver.resolve("jitter", |l| l.jitter, 0.0, NACOS_DEFAULT),
-            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 2, MUSTER_DEFAULT),
+            second_opinions: resolver.resolve(
+                "secondOpinions",
+                |l| l.second_opinions,
+                SECOND_OPINIONS,
+                MUSTER_DEFAULT,
+            ),
             flap_half_life: resolver.resolve("flapHalfLife", |l| l.flap_half_life, Millis(0), MUSTER_DEFAULT),
             flap_suppress: resolver.resolve(
                 "flapSuppress",

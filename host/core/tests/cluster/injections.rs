@@ -26,7 +26,7 @@ fn injections(invariant: Invariant) -> (&'static [InjectedBug], Plan) {
         I::HeartbeatsPreventExpiry => (&[B::IgnoresMembers], calm),
         I::HealthMatchesTarget => (&[B::DropsHealthTransitions], calm),
         I::PluginFaultsKeepHealth => (&[B::CountsPluginFaults], calm),
-        I::OneFailingProberIsOverruled => (&[B::IgnoresOpinions], without_routes),
+        I::FailingMinorityIsOverruled => (&[B::IgnoresOpinions], without_routes),
         I::Termination => (&[B::BusyLoops], calm),
         I::BeatingInstanceStaysHealthy => (&[B::DropsInquiries], broken_link),
         I::NewestRegistrationIsListed => (&[B::DropsAnUpdate], failing_over),

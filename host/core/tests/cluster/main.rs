@@ -169,7 +169,7 @@ fn subscribers_get_lists_after_they_leave_a_member_whose_clock_was_far_ahead() {
 }
 
 #[test]
-fn node_that_reaches_no_target_is_overruled() {
+fn minority_that_reaches_no_target_is_overruled() {
     run_seeds("without_routes", without_routes);
 }
 

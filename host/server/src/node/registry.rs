@@ -260,7 +260,7 @@ async fn start_tasks(
     let RegistryParts { naming, push, grpc_naming, binder, .. } = parts;
     let (probes, probe_jobs) = mpsc::channel(settings.health.max_in_flight.get());
     let writes = naming::WriteSignals::default();
-    let (opinion_requests, opinion_receiver) = mpsc::channel(settings.probe_limits().opinion_requests());
+    let (opinion_requests, opinion_receiver) = mpsc::channel(settings.probe_limits().opinion_requests(1));
     let pushers: Vec<Arc<dyn Pusher>> = vec![Arc::new(push.clone()), grpc_naming.clone()];
     let executors = EffectExecutors {
         published: Arc::clone(naming.published()),

@@ -28,10 +28,13 @@ impl ProbeLimits {
         self.node.div_ceil(2).min(MAX_ACCEPTED_OPINIONS)
     }
 
-    /// Returns the maximum number of targets about which other members are being asked.
-    /// By default a request goes to two members, so each member receives twice as many.
-    pub fn opinion_requests(self) -> usize {
-        self.opinion_probes().min(MAX_ACCEPTED_OPINIONS / 2)
+    /// Returns the maximum number of targets about which other members are being asked, if each request goes
+    /// to `members` of them.
+    ///
+    /// All members may ask at once. For example, five members that each ask the other four about 896 targets
+    /// each receive 3,584 requests.
+    pub fn opinion_requests(self, members: usize) -> usize {
+        self.opinion_probes().min(MAX_ACCEPTED_OPINIONS / members.max(1))
     }
 
     /// Returns the maximum number of concurrent probes of unhealthy instances.

@@ -37,7 +37,9 @@ pub(super) struct OpinionQueue {
     /// The rest of the lists whose first is in flight.
     followers: BTreeMap<TargetId, Vec<QueuedRequest>>,
     in_flight: usize,
-    max_in_flight: usize,
+    limits: ProbeLimits,
+    /// The number of members that the latest request is for.
+    members_asked: usize,
 }
 
 #[derive(Debug)]
@@ -56,7 +58,8 @@ impl OpinionQueue {
             followers: BTreeMap::new(),
             requests: FairQueue::default(),
             in_flight: 0,
-            max_in_flight: limits.opinion_requests(),
+            limits,
+            members_asked: 1,
         }
     }
 
@@ -65,8 +68,12 @@ impl OpinionQueue {
     }
 
     /// Returns whether a new request would be sent at once.
-    pub(super) const fn has_room(&self) -> bool {
-        self.queued() == 0 && self.in_flight < self.max_in_flight
+    pub(super) fn has_room(&self) -> bool {
+        self.queued() == 0 && self.may_send()
+    }
+
+    fn may_send(&self) -> bool {
+        self.in_flight < self.limits.opinion_requests(self.members_asked)
     }
 }
 
@@ -85,6 +92,7 @@ impl HealthChecks {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
+        self.opinions.members_asked = members.len();
         let is_healthy = self.expected_health(subject);
         let Some(probe) = self.probes.get_mut(id) else { return true };
         // A starting instance may pass before the opinions arrive, so they must not fail it.
@@ -126,7 +134,7 @@ impl HealthChecks {
 
     /// Sends as many queued requests as the limit allows, except those whose target or check has gone.
     pub(super) fn send_opinion_requests(&mut self, now: Millis) {
-        while self.opinions.in_flight < self.opinions.max_in_flight
+        while self.opinions.may_send()
             && let Some(mut requests) = self.opinions.requests.pop()
         {
             requests.retain(|request| {

@@ -39,7 +39,7 @@ invariants! {
     HeartbeatsPreventExpiry,
     HealthMatchesTarget,
     PluginFaultsKeepHealth,
-    OneFailingProberIsOverruled,
+    FailingMinorityIsOverruled,
     Termination,
     BeatingInstanceStaysHealthy,
     NewestRegistrationIsListed,
@@ -101,7 +101,7 @@ impl Invariant {
             Self::HeartbeatsPreventExpiry => "N096, N327: a beat may go to any node",
             Self::HealthMatchesTarget => "N284, N285, N301",
             Self::PluginFaultsKeepHealth => "concepts.md: plugin faults",
-            Self::OneFailingProberIsOverruled => "health.second-opinions",
+            Self::FailingMinorityIsOverruled => "health.second-opinions",
             Self::Termination => "README: nothing grows without bound",
             Self::BeatingInstanceStaysHealthy => "reference/members.md: one broken link",
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {

@@ -72,7 +72,7 @@ pub(crate) struct FaultPlan {
     pub(crate) skew: u64,
     /// Maximum time for which a background write waits for its commit, in milliseconds.
     pub(crate) commit_time: u64,
-    /// Every probe of the first node fails.
+    /// Every probe fails on the largest minority of the nodes.
     pub(crate) lacks_routes: bool,
     /// A service under a check binding is deployed again and again.
     pub(crate) deployments: Option<Accident>,

@@ -157,7 +157,10 @@ impl World {
         if self.has_databases() {
             return self.verdict_of(job.target.port, self.databases.servers[&job.target.port]).outcome;
         }
-        let lacks_routes = self.plan.lacks_routes && self.is_fault_period() && node == 0;
+        let is_in_minority = node < (self.plan.nodes - 1) / 2;
+        // Each target has one kind of fault. Members whose plugin fails abstain, and so outvote nobody.
+        let lacks_routes =
+            self.plan.lacks_routes && self.is_fault_period() && is_in_minority && address != at_port(0);
         if address.starts_with(FLEET_IP) && !lacks_routes {
             return self.probe_process(job);
         }
@@ -200,7 +203,7 @@ impl World {
                 continue;
             }
             let invariant = if self.plan.lacks_routes && instance.port != 0 {
-                Invariant::OneFailingProberIsOverruled
+                Invariant::FailingMinorityIsOverruled
             } else {
                 Invariant::PluginFaultsKeepHealth
             };
