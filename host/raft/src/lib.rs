@@ -90,7 +90,7 @@ mod types;
 
 pub use consensus::network::{CallError, CallFuture, Transport};
 pub use consensus::options::RaftOptions;
-pub use consensus::peer_progress::ProgressReport;
+pub use consensus::peer_progress::{LostQuorum, ProgressReport};
 pub use error::{
     MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
 };

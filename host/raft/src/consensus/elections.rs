@@ -4,7 +4,7 @@
 //! Raft task, which waits for the disk when it votes, truncates or purges, and they do not order concurrent
 //! candidates. This module decides instead:
 //!
-//! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task.
+//! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task, while it has a quorum.
 //! - A voter without a heartbeat for [`ELECTION_TIMEOUT`] runs a pre-vote: it campaigns only if a quorum has
 //!   also lost the leader and would vote for its log. [`tie_break`](crate::consensus::tie_break) orders
 //!   concurrent pre-votes.
@@ -216,6 +216,7 @@ impl ElectionDriver {
         };
         if term >= current_term.max(1) {
             self.node_state.record_leader_contact();
+            self.node_state.set_lost_quorum(None);
         }
         MemberReport {
             low_on_space: self.node_state.is_low_on_space(),

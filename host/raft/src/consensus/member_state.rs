@@ -1,6 +1,6 @@
 //! Shared state of this member and the latest reports of its peers, readable without querying Raft.
 
-use crate::consensus::peer_progress::PeerProgress;
+use crate::consensus::peer_progress::{LostQuorum, PeerProgress};
 use crate::consensus::snapshot_progress::TransferLog;
 use crate::consensus::tie_break::Candidacy;
 use crate::membership::identity::IdentityRejection;
@@ -47,6 +47,8 @@ pub(crate) struct NodeState {
     ballast: Ballast,
     /// Initially the time the store was opened.
     last_leader_contact: Mutex<Instant>,
+    /// The latest such report, until a leader with a quorum sends a heartbeat.
+    lost_quorum: Mutex<Option<LostQuorum>>,
     candidacy: Mutex<Candidacy>,
     /// Progress of the incoming snapshot.
     snapshot_transfer: Mutex<TransferLog>,
@@ -79,6 +81,7 @@ impl NodeState {
             path: path.to_owned(),
             ballast: Ballast::beside(path),
             last_leader_contact: Mutex::new(Instant::now()),
+            lost_quorum: Mutex::default(),
             candidacy: Mutex::default(),
             snapshot_transfer: Mutex::default(),
             peer_progress: PeerProgress::default(),
@@ -104,6 +107,26 @@ impl NodeState {
 
     pub(crate) fn record_leader_contact(&self) {
         *self.last_leader_contact.lock() = Instant::now();
+    }
+
+    /// Records that the leader of `term` has sent entries.
+    ///
+    /// A disconnected leader must not keep its last follower from voting: of five members, the remaining
+    /// majority may need that vote.
+    pub(crate) fn record_replication(&self, term: u64) {
+        if !self.lost_quorum_in(term).is_some_and(|report| report.is_disconnected) {
+            self.record_leader_contact();
+        }
+    }
+
+    /// Records that a leader has reported the loss of its quorum, or with `None` that it has one.
+    pub(crate) fn set_lost_quorum(&self, report: Option<LostQuorum>) {
+        *self.lost_quorum.lock() = report;
+    }
+
+    /// Returns the report of the leader of `term`, if that has no quorum.
+    pub(crate) fn lost_quorum_in(&self, term: u64) -> Option<LostQuorum> {
+        self.lost_quorum.lock().filter(|report| report.term == term)
     }
 
     pub(crate) fn since_leader_contact(&self) -> Duration {

@@ -261,6 +261,9 @@ impl Store {
             // It has stopped sending heartbeats, so the others have no leader either.
             status.leader = None;
         }
+        if self.0.context.node_state.lost_quorum_in(status.term).is_some() {
+            status.leader = None;
+        }
         status
     }
 

@@ -94,7 +94,7 @@ impl Store {
         match raft_request {
             RaftRequest::Append(request) => {
                 self.wait_until_introduced().await;
-                node_state.record_leader_contact();
+                node_state.record_replication(request.vote.leader_id.term);
                 self.append(&engine, request, size).await
             }
             RaftRequest::Vote(mut request) => {
@@ -141,6 +141,10 @@ impl Store {
             RaftRequest::Heartbeat { term, progress } => {
                 let is_current = progress.map(|progress| {
                     node_state.peer_progress().record_report(progress);
+                    let term = engine.metrics.borrow().current_term;
+                    if let Some(report) = progress.lost_quorum.filter(|report| report.term == term) {
+                        node_state.set_lost_quorum(Some(report));
+                    }
                     self.progress_report().is_fit
                 });
                 RaftResponse::Heartbeat(MemberReport {

@@ -4,8 +4,9 @@
 //! carry it, so a member learns that it is behind over any link that works in either direction.
 
 use crate::consensus::network::{RaftRequest, RaftResponse};
-use crate::consensus::peer_progress::ProgressReport;
+use crate::consensus::peer_progress::{LostQuorum, ProgressReport};
 use crate::storage::log_store::MAX_DISK_STALL;
+use crate::store::status::RaftRole;
 use crate::store::{Store, StoreInner};
 use futures_util::future::{BoxFuture, join_all};
 use muster_core::cluster::fitness::Fitness;
@@ -69,12 +70,16 @@ impl Store {
     }
 
     pub(super) fn progress_report(&self) -> ProgressReport {
-        let applied = self.status().last_applied.unwrap_or(0);
+        let status = self.status();
+        let applied = status.last_applied.unwrap_or(0);
         let fitness = self.fitness();
+        let has_lost_quorum = status.role == RaftRole::Leader && status.leader.is_none();
+        let report = LostQuorum { term: status.term, is_disconnected: fitness.is_disconnected };
         ProgressReport {
             applied,
             is_fit: fitness.is_fit(),
             served: if fitness.is_ready() { applied } else { 0 },
+            lost_quorum: has_lost_quorum.then_some(report),
         }
     }
 
@@ -89,7 +94,8 @@ impl Store {
                 let response = context.network.request(id, request, EXCHANGE_INTERVAL).await;
                 if let Ok(RaftResponse::Heartbeat(report)) = response {
                     let is_fit = report.is_current == Some(true);
-                    let report = ProgressReport { applied: report.applied.unwrap_or(0), is_fit, served: 0 };
+                    let applied = report.applied.unwrap_or(0);
+                    let report = ProgressReport { applied, is_fit, ..ProgressReport::default() };
                     context.node_state.peer_progress().record_report(report);
                 }
             };

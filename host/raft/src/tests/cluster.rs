@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub(super) struct MemoryNetwork {
-    net: TestNetwork,
+    pub(super) net: TestNetwork,
     _connecting: ConnectTask,
 }
 

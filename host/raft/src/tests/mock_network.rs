@@ -31,6 +31,8 @@ struct State {
     /// The links of each address, by member id.
     links: BTreeMap<(Slot, u64), Link>,
     partitioned: BTreeSet<Slot>,
+    /// Pairs of addresses that cannot connect, the lower one first.
+    cut: BTreeSet<(Slot, Slot)>,
     /// Calls from and to these addresses hang, while their links stay up.
     frozen: BTreeSet<Slot>,
     /// Extra latency per kilobyte sent to these addresses.
@@ -132,6 +134,15 @@ impl TestNetwork {
         state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
+    /// Breaks the links between exactly these pairs, and repairs those that an earlier call has broken.
+    pub(super) fn cut(&self, pairs: impl IntoIterator<Item = (Slot, Slot)>) {
+        let cut: BTreeSet<_> =
+            pairs.into_iter().map(|(one, other)| (one.min(other), one.max(other))).collect();
+        let mut state = self.state();
+        state.links.retain(|(from, _), link| !cut.contains(&(link.to.min(*from), link.to.max(*from))));
+        state.cut = cut;
+    }
+
     pub(super) fn freeze(&self, slot: Slot) {
         self.state().frozen.insert(slot);
     }
@@ -167,8 +178,9 @@ impl TestNetwork {
         for (index, slot_a) in up.iter().enumerate() {
             for slot_b in &up[index + 1..] {
                 let linked = state.links.iter().any(|((from, _), link)| from == slot_a && link.to == *slot_b);
-                if !linked && state.dialing.insert((*slot_a, *slot_b)) {
-                    pairs.push((*slot_a, *slot_b));
+                let pair = (*slot_a, *slot_b);
+                if !linked && !state.cut.contains(&pair) && state.dialing.insert(pair) {
+                    pairs.push(pair);
                 }
             }
         }
@@ -192,6 +204,7 @@ impl TestNetwork {
             if let (Some(theirs), Some(ours)) = guards
                 && is_present(slot_a, &first)
                 && is_present(slot_b, &second)
+                && !state.cut.contains(&(slot_a, slot_b))
             {
                 state.links.insert((slot_a, second.node_id()), Link { to: slot_b, _peer_guard: theirs });
                 state.links.insert((slot_b, first.node_id()), Link { to: slot_a, _peer_guard: ours });

@@ -9,6 +9,7 @@ mod install;
 mod membership;
 mod migration;
 mod mock_network;
+mod partitions;
 mod quarantine;
 mod recovery;
 mod restore;
