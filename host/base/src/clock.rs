@@ -20,6 +20,9 @@ const STALL_THRESHOLD_MS: u64 = 3_000;
 /// turn, and an exchange with a client takes several turns.
 const OVERLOAD_THRESHOLD_MS: u64 = 1_500;
 
+/// A client that leaves within this time of a stall has probably given up because of it.
+const STALL_AFTERMATH: Millis = Millis::from_secs(10);
+
 /// The node's clock. Clones are cheap and share their state.
 ///
 /// | purpose | method | when a system clock is set |
@@ -123,6 +126,13 @@ impl Clock {
     /// to give up.
     pub fn last_stall(&self) -> Option<Millis> {
         *self.0.resume_lock.lock()
+    }
+
+    /// Returns [`Self::last_stall`] if it has ended within the last 10 s.
+    pub fn recent_stall(&self) -> Option<Millis> {
+        // This notices a pause that has just ended.
+        let now = self.now();
+        self.last_stall().filter(|at| now.since(*at) < STALL_AFTERMATH)
     }
 
     /// Returns the time since the Unix epoch: that of the system clock, or of the other members' clocks if

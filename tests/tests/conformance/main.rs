@@ -81,6 +81,7 @@ mod service;
 mod sessions;
 mod site_faults;
 mod sites;
+mod stalls;
 mod targets;
 mod transcripts;
 mod udp;

@@ -9,7 +9,6 @@ use crate::tls::MaybeTlsStream;
 use futures_util::FutureExt;
 use muster_base::log_limit::LogLimit;
 use muster_base::tasks::{TaskResult, Tasks};
-use muster_core::Millis;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,8 +19,6 @@ use tokio_util::sync::CancellationToken;
 const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after a failed accept, typically for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// A connection that ends within this time of a stall was probably given up because of it.
-const STALL_AFTERMATH: Millis = Millis::from_secs(10);
 
 impl GrpcServer {
     pub(super) async fn accept(
@@ -125,9 +122,7 @@ impl GrpcServer {
         connection.close.cancel();
         connection.close_outbox();
         self.connections.remove(connection, ticket);
-        let now = self.clock.now();
-        if self.clock.last_stall().is_some_and(|at| connection.since <= at && now.since(at) < STALL_AFTERMATH)
-        {
+        if self.clock.recent_stall().is_some_and(|at| connection.since <= at) {
             connection.mark_moving();
         }
         if Box::pin(stop.run_until_cancelled(connection.ended_with_proxy())).await == Some(true) {

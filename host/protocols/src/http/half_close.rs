@@ -4,8 +4,13 @@
 //! written the response. Its `half_close` option would stop it from noticing clients that disconnect during a
 //! long poll. So end-of-file is withheld while a response is owed, and then reported one poll late, so that a
 //! response that is ready gets written.
+//!
+//! After a stall, end-of-file means that the client has given up. For example, a publish waits in the socket
+//! of a frozen member, and its client publishes a newer content through another one. The first must not
+//! replace that. So the socket then looks for end-of-file before it hands over a request, and withholds none.
 
 use futures_util::task::AtomicWaker;
+use muster_base::clock::Clock;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,6 +24,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub(super) struct OwedResponses {
     count: AtomicUsize,
     reader: AtomicWaker,
+    is_abandoned: AtomicBool,
+}
+
+impl OwedResponses {
+    /// Returns whether the client has closed the connection, probably while this node was stalled.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.is_abandoned.load(Ordering::Relaxed)
+    }
 }
 
 /// One request's entry in [`OwedResponses`].
@@ -31,6 +44,10 @@ impl OwedResponse {
     /// Creates an entry that is not counted yet.
     pub(super) fn new(all: &Arc<OwedResponses>) -> Self {
         Self { all: all.clone(), is_owed: AtomicBool::new(false) }
+    }
+
+    pub(super) fn all(&self) -> &OwedResponses {
+        &self.all
     }
 
     pub(super) fn set(&self, is_owed: bool) {
@@ -56,12 +73,25 @@ impl Drop for OwedResponse {
 pub(super) struct HalfCloseSocket<I> {
     socket: I,
     owed: Arc<OwedResponses>,
+    clock: Clock,
     eof_seen: bool,
+    /// The byte that was found instead of end-of-file.
+    next_byte: Option<u8>,
 }
 
-impl<I> HalfCloseSocket<I> {
-    pub(super) fn new(socket: I, owed: Arc<OwedResponses>) -> Self {
-        Self { socket, owed, eof_seen: false }
+impl<I: AsyncRead + Unpin> HalfCloseSocket<I> {
+    pub(super) fn new(socket: I, owed: Arc<OwedResponses>, clock: Clock) -> Self {
+        Self { socket, owed, clock, eof_seen: false, next_byte: None }
+    }
+
+    /// Notes whether the connection ends after the bytes that were read.
+    fn look_ahead(&mut self, context: &mut Context<'_>) {
+        let mut byte = [0];
+        let mut buffer = ReadBuf::new(&mut byte);
+        if Pin::new(&mut self.socket).poll_read(context, &mut buffer).is_ready() {
+            self.next_byte = buffer.filled().first().copied();
+            self.owed.is_abandoned.store(self.next_byte.is_none(), Ordering::Relaxed);
+        }
     }
 }
 
@@ -72,12 +102,23 @@ impl<I: AsyncRead + Unpin> AsyncRead for HalfCloseSocket<I> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let remaining = buffer.remaining();
-        ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
+        match self.next_byte.take_if(|_| remaining > 0) {
+            Some(byte) => {
+                buffer.put_slice(&[byte]);
+                // An error ends the connection, so the next read meets its end too.
+                let _ = Pin::new(&mut self.socket).poll_read(context, buffer);
+            }
+            None => ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?,
+        }
+        let is_after_stall = self.clock.recent_stall().is_some();
         if buffer.remaining() < remaining {
+            if is_after_stall {
+                self.look_ahead(context);
+            }
             return Poll::Ready(Ok(()));
         }
         self.owed.reader.register(context.waker());
-        if self.owed.count.load(Ordering::SeqCst) > 0 {
+        if self.owed.count.load(Ordering::SeqCst) > 0 && !is_after_stall {
             self.eof_seen = false;
             return Poll::Pending;
         }
@@ -139,7 +180,7 @@ mod tests {
             }
             request.into_body().collect().await.map(|_| crate::http::reply::ok())
         });
-        let socket = TokioIo::new(HalfCloseSocket::new(server, Arc::default()));
+        let socket = TokioIo::new(HalfCloseSocket::new(server, Arc::default(), Clock::system()));
         drop(Builder::new(TokioExecutor::new()).serve_connection(socket, service).await);
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();

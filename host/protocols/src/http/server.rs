@@ -203,7 +203,7 @@ fn respond(
         mark_as_relayed(request.headers_mut());
     }
     let trace = shared.0.start_trace(context.peer, request.headers());
-    let mut reply = match trace.in_scope(|| shared.0.try_handle(context.peer, request)) {
+    let mut reply = match trace.in_scope(|| shared.0.try_handle(context.peer, request, &context.owed)) {
         Ok(reply) => reply,
         Err(_) if context.is_reserve => {
             let text = "this node has too many connections (http.max-connections), try again later";
@@ -317,7 +317,7 @@ where
     let timeouts =
         IdleTimeouts { head: limits.head_timeout, idle: limits.head_timeout.max(MIN_IDLE_TIMEOUT) };
     let service_shared = shared.clone();
-    let io = HalfCloseSocket::new(YieldingSocket::new(io), context.owed.clone());
+    let io = HalfCloseSocket::new(YieldingSocket::new(io), context.owed.clone(), shared.0.clock.clone());
     let service = service_fn(move |request| respond(&service_shared, &context, request));
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {

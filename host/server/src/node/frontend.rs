@@ -36,6 +36,7 @@ pub(super) fn frontend(
         settings,
         router: http::router(&states, &context.rate_limits),
         status: context.status.clone(),
+        clock: context.clock.clone(),
         filters: vec![Arc::new(gate)],
         authenticator: Arc::new(context.access.clone()),
         fallback: http::fallback(console),

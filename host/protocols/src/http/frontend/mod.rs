@@ -11,7 +11,7 @@ use super::client_address::client_address;
 use super::credentials::{AuthorizationHeader, is_local};
 use super::denial::unmet;
 use super::error::{ApiError, ErrorFormat};
-use super::half_close::OwedResponse;
+use super::half_close::{OwedResponse, OwedResponses};
 use super::params::Params;
 use super::reply::{self, HttpResponse};
 use super::router::{
@@ -25,6 +25,7 @@ use bytes::Bytes;
 use http::header::{ALLOW, RETRY_AFTER};
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode};
+use muster_base::clock::Clock;
 use muster_base::request_trace::{self, RequestId, RequestTrace};
 use muster_base::status::NodeStatus;
 use muster_core::access::{AccessRequirement, Lockout, Principal};
@@ -85,6 +86,8 @@ pub struct HttpFrontend {
     pub router: Router,
     /// Reports whether the durable data, which most routes need, are loaded.
     pub status: Arc<NodeStatus>,
+    /// Reports stalls of this node.
+    pub clock: Clock,
     /// Filters that run before the handlers.
     pub filters: Vec<Arc<dyn RequestFilter>>,
     /// Authenticates and audits requests.
@@ -132,6 +135,7 @@ impl HttpFrontend {
         &self,
         peer: SocketAddr,
         request: Request<B>,
+        connection: &OwedResponses,
     ) -> Result<HttpResponse, Box<PendingRequest<B>>> {
         let started = Instant::now();
         let (head, body) = request.into_parts();
@@ -144,7 +148,9 @@ impl HttpFrontend {
             RouteMatch::Route(route) => {
                 request_trace::record_route(|| format!("{} {}", head.method, route.path));
                 let routed = RoutedRequest { route, peer, head: &head, path, started };
-                let reply = rejection.or_else(|| self.precheck(routed));
+                let abandoned =
+                    || Some(self.error_response(routed, &ensure_awaited(&head, connection).err()?));
+                let reply = rejection.or_else(abandoned).or_else(|| self.precheck(routed));
                 let reply = reply
                     .or_else(|| if body.is_end_stream() { self.handle_immediately(routed) } else { None });
                 let Some(reply) = reply else {
@@ -189,7 +195,8 @@ impl HttpFrontend {
             let PendingRequest { route, peer, head, body, .. } = *pending;
             let path = self.route_path(&head).unwrap_or(head.uri.path());
             let routed = RoutedRequest { route: &route, peer, head: &head, path, started };
-            let handled = match self.body_reader.read(&head, body).await {
+            let body = self.body_reader.read(&head, body).await;
+            let handled = match ensure_awaited(&head, owed.all()).and(body) {
                 Ok(body) => {
                     owed.set(true);
                     self.run(routed, &body).await
@@ -487,6 +494,15 @@ impl HttpFrontend {
         };
         outcome.inspect_err(|error| self.observe(request, error))
     }
+}
+
+/// Refuses a write whose client has given up during a stall, and may have made a later one elsewhere.
+fn ensure_awaited(head: &Parts, connection: &OwedResponses) -> Result<(), ApiError> {
+    if connection.is_abandoned() && !head.method.is_safe() {
+        let text = "this node was stalled, and the client has closed the connection; nothing was changed";
+        return Err(ApiError::unavailable(&text));
+    }
+    Ok(())
 }
 
 /// Returns the query parameters, followed by those of the body.
