@@ -193,7 +193,7 @@ EXTENDED = [
     ),
     Suite(
         "accidents",
-        "the accident drill with nine seeds: kills, power cuts, a full disk, a freeze, a faulty lookup, a recovery",
+        "the accident drill with ten seeds: kills, power cuts, a full disk, a freeze, a faulty lookup, a recovery, a partition",
         cores=OWN_CORES,
         tools=ACCIDENT_TOOLS,
         tests=("production::accidents::*",),

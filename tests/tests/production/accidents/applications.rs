@@ -1,9 +1,8 @@
 //! The programs beside the cluster: applications with real SDKs, providers that send heartbeats, and checked servers.
 
-use super::site::{Site, call, others};
+use super::site::{MEMBERS, Site, call, others};
 use muster_tests::client::{Client, GO_GRPC, JAVA_2, Sdk};
 use muster_tests::observe::ELECTION_TIMEOUT;
-use muster_tests::production::MEMBERS;
 use muster_tests::target::TcpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{encode, eventually};
@@ -17,8 +16,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 pub(super) const STEADY: &str = "steady";
 /// A service of servers that stop and start.
 pub(super) const SWITCHING: &str = "switching";
-/// A service with one provider for each member, which sends its heartbeats there while it can.
+/// A service with one provider for each of the first three members, which sends its heartbeats there while it can.
 pub(super) const HEARTBEATING: &str = "heartbeating";
+pub(super) const HEARTBEATING_PROVIDERS: usize = 3;
 /// A service in which every SDK registers another instance in each round.
 pub(super) const ARRIVALS: &str = "arrivals";
 /// The configurations that change in each round. The second is a secret.
@@ -92,7 +92,7 @@ impl<'a> Applications<'a> {
                 eventually(ELECTION_TIMEOUT, || call(&site.pipeline, &site.members[0], "POST", &target));
             }
         }
-        (0..MEMBERS.len()).for_each(|provider| self.beat(provider));
+        (0..HEARTBEATING_PROVIDERS).for_each(|provider| self.beat(provider));
         LISTENED.iter().for_each(|id| eventually(ELECTION_TIMEOUT, || self.publish(0, id)));
         for resident in &self.residents {
             eventually(ELECTION_TIMEOUT, || resident.register(&resident.name, SERVER_PORT));
@@ -101,7 +101,7 @@ impl<'a> Applications<'a> {
 
     fn subscribe(&self) {
         for (service, instances) in self.lasting_services() {
-            for member in 0..MEMBERS.len() {
+            for member in self.site.all() {
                 eventually(ELECTION_TIMEOUT, || {
                     let listed = self.site.list(member, &service)?;
                     ensure(listed == instances, || format!("{service} is {listed:?}"))
@@ -231,7 +231,7 @@ pub(super) fn version_of(content: &str) -> Option<u16> {
 }
 
 fn member_list(site: &Site) -> String {
-    MEMBERS.map(|member| site.deployment.url(member)).join(",")
+    Vec::from_iter(site.all().map(|member| site.deployment.url(MEMBERS[member]))).join(",")
 }
 
 fn open_server(site: &Site, host: u8) -> TcpTarget {

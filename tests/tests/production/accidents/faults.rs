@@ -2,17 +2,18 @@
 
 use super::Random;
 use super::applications::{Applications, HEARTBEATING};
+use super::cuts::{Minority, links_around};
 use super::lookup::{DEFECTS, Defect, LOOKUPS, Lookup, restart_slowly};
 use super::operator::{add_with_copied_address, recover_and_thaw, remove_new_machine};
 use super::oracle::MemberState;
 use super::power_cut::{LastWrite, cut_power};
-use super::site::{CONFIGS, Site, get, others, send};
+use super::site::{CONFIGS, MEMBERS, Site, get, others, send};
 use base64::Engine;
 use muster_tests::clock::DAY;
 use muster_tests::node::{START_DEADLINE, binary, copy_dir};
 use muster_tests::observe::ELECTION_TIMEOUT;
 use muster_tests::process::{limit_file_size, run};
-use muster_tests::production::{MEMBERS, PORT};
+use muster_tests::production::{self, PORT};
 use muster_tests::wait::ensure;
 use muster_tests::{Http, Reply, Request, eventually, name};
 use std::process::Command;
@@ -54,6 +55,10 @@ pub(super) enum Fault {
     Firewalled(usize),
     /// It restarts while it cannot reach the others.
     IsolatedRestart(usize),
+    /// These reach only each other, and still the checked servers.
+    Partition(Minority),
+    /// The first member reaches only the second.
+    SingleLink(usize, usize),
     BrokenLink(usize, usize),
     /// Packets of the connections that the first opens to the second are dropped.
     OneWayLink(usize, usize),
@@ -159,12 +164,14 @@ impl Fault {
             | Self::FullDisk(hit)
             | Self::IsolatedRestart(hit)
             | Self::CopiedAddress(hit)
+            | Self::SingleLink(hit, _)
             | Self::Frozen(hit) => hit == member,
             Self::BrokenLink(one, other)
             | Self::OneWayLink(one, other)
             | Self::SwappedAddresses(one, other) => [one, other].contains(&member),
             Self::RollingRestart(_) | Self::PowerCut(..) | Self::ReturningGroup(_) => true,
             Self::Firewalled(_)
+            | Self::Partition(_)
             | Self::ProxyRestarts
             | Self::DeadDirectory
             | Self::ForeignMember
@@ -177,7 +184,9 @@ impl Fault {
     pub(super) fn outcomes(self) -> Vec<(usize, MemberState)> {
         match self {
             Self::Outage(member) | Self::IsolatedRestart(member) => vec![(member, MemberState::Isolated)],
+            Self::Partition(members) => members.map(|member| (member, MemberState::Isolated)).into(),
             Self::HungDisk(member)
+            | Self::SingleLink(member, _)
             | Self::MistypedSecret(member)
             | Self::MissedKey(member)
             | Self::RolledBack(member)
@@ -189,7 +198,7 @@ impl Fault {
             }
             // The oracle excuses an isolated member, but these must isolate none.
             Self::Lookup(..) | Self::CopiedAddress(_) => {
-                (0..MEMBERS.len()).map(|member| (member, MemberState::Fit)).collect()
+                (0..production::MEMBERS.len()).map(|member| (member, MemberState::Fit)).collect()
             }
             _ => Vec::new(),
         }
@@ -197,7 +206,7 @@ impl Fault {
 
     /// Returns how long the fault must last at least, for the timers that it starts to expire.
     pub(super) fn min_duration(self) -> Duration {
-        if matches!(self, Self::Outage(_)) { LONG_OUTAGE } else { Duration::ZERO }
+        if matches!(self, Self::Outage(_) | Self::Partition(_)) { LONG_OUTAGE } else { Duration::ZERO }
     }
 
     pub(super) fn inject(self, site: &Site, applications: &Applications<'_>) {
@@ -256,6 +265,12 @@ impl Fault {
             Self::BrokenLink(one, other) => {
                 site.links_between(one, other).iter().for_each(|link| link.silence())
             }
+            Self::Partition(members) => {
+                links_around(site, members, None).iter().for_each(|link| link.silence())
+            }
+            Self::SingleLink(member, reached) => {
+                links_around(site, [member; 2], Some(reached)).iter().for_each(|link| link.silence())
+            }
             Self::OneWayLink(from, to) => site.machines[from].links[to].silence(),
             Self::SwappedAddresses(one, other) => {
                 for machine in &site.machines {
@@ -295,7 +310,7 @@ impl Fault {
             Self::DeadDirectory => {
                 let password = deployment.secret("owner.password");
                 let read = format!("{CONFIGS}&dataId=none&username=owner&password={password}");
-                (0..MEMBERS.len()).for_each(|_| drop(send("", &site.proxy, "GET", &read)));
+                (0..production::MEMBERS.len()).for_each(|_| drop(send("", &site.proxy, "GET", &read)));
             }
             // It serves again while the members are down. The oracle judges whether they get its instance.
             Self::ForeignMember => drop(register_at_spare(site)),
@@ -310,6 +325,7 @@ impl Fault {
             Self::Outage(member)
             | Self::EmptyDisk(member)
             | Self::IsolatedRestart(member)
+            | Self::SingleLink(member, _)
             | Self::Firewalled(member) => {
                 site.links_of(member).for_each(|link| link.heal());
                 site.machines[member].reject_servers(false);
@@ -331,6 +347,7 @@ impl Fault {
             Self::ReturningGroup(survivor) => others(survivor)
                 .into_iter()
                 .for_each(|member| site.restart(member, || site.wipe_data(member))),
+            Self::Partition(members) => links_around(site, members, None).iter().for_each(|link| link.heal()),
             Self::CopiedAddress(_) => remove_new_machine(site),
             Self::Killed(member) => site.start_member(member),
             Self::FullDisk(member) => limit_file_size(deployment.id(MEMBERS[member]), None),

@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MEMBERS = 3, FIRST_MEMBER_HOST = 11, MEMBER_PORT = 9849, SERVER_PORT = 8080 };
+enum { MEMBERS = 5, FIRST_MEMBER_HOST = 11, MEMBER_PORT = 9849, SERVER_PORT = 8080 };
 
 /* The fields are described in machine.rs. */
 static const volatile struct state {
@@ -60,7 +60,7 @@ int connect(int socket, const struct sockaddr *address, socklen_t length) {
         errno = ECONNREFUSED;
         return -1;
     }
-    if (ntohs(to.sin_port) == MEMBER_PORT && member < MEMBERS) {
+    if (ntohs(to.sin_port) == MEMBER_PORT && member < MEMBERS && state->routes[member]) {
         to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
         to.sin_port = htons(state->routes[member]);
     }

@@ -4,7 +4,7 @@
 use muster_tests::Proxy;
 use muster_tests::node::START_DEADLINE;
 use muster_tests::process::run;
-use muster_tests::production::{Deployment, MEMBERS, PORT};
+use muster_tests::production::{Deployment, PORT};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -24,12 +24,12 @@ pub(super) struct Machine {
     /// The variables that start a process on this machine.
     pub(super) environment: [(&'static str, PathBuf); 2],
     /// The connections that it opens to each member pass through these.
-    pub(super) links: [Proxy; 3],
+    pub(super) links: Vec<Proxy>,
 }
 
 impl Machine {
     /// Creates one for each member.
-    pub(super) fn all(deployment: &Deployment) -> [Self; 3] {
+    pub(super) fn all(deployment: &Deployment, members: &[&str]) -> Vec<Self> {
         let (source, library) = (deployment.path("machine.c"), deployment.path("machine.so"));
         std::fs::write(&source, include_str!("machine.c")).expect("the source is written");
         let mut compile = Command::new("cc");
@@ -37,16 +37,20 @@ impl Machine {
             compile.args(["-shared", "-fPIC", "-O1", "-o"]).args([&library, &source]).arg("-ldl"),
             START_DEADLINE,
         );
-        MEMBERS.map(|member| {
+        let create = |member: &&str| {
             let path = deployment.path(&format!("{member}.machine"));
             let machine = Self {
                 state: File::create(&path).expect("the state is created"),
                 environment: [("LD_PRELOAD", library.clone()), ("MACHINE_STATE", path)],
-                links: MEMBERS.map(|to| Proxy::for_member_at(deployment.address_of(to), PORT)),
+                links: members
+                    .iter()
+                    .map(|to| Proxy::for_member_at(deployment.address_of(to), PORT))
+                    .collect(),
             };
-            (0..MEMBERS.len()).for_each(|to| machine.route(to, to));
+            (0..members.len()).for_each(|to| machine.route(to, to));
             machine
-        })
+        };
+        members.iter().map(create).collect()
     }
 
     /// Delays each `fsync`. `Duration::MAX` hangs it.

@@ -6,6 +6,7 @@
 //! `SEEDS=0..50 cargo test -p muster-tests --test production accidents -- --nocapture` runs more seeds, and `SEEDS=3,9` these two.
 
 mod applications;
+mod cuts;
 mod faults;
 mod lookup;
 mod machine;
@@ -17,15 +18,14 @@ mod seeds;
 mod site;
 mod writes;
 
-use applications::Applications;
+use applications::{Applications, HEARTBEATING_PROVIDERS};
 use faults::Fault;
 use muster_tests::process::build_dir;
-use muster_tests::production::MEMBERS;
 use muster_tests::wait::{ensure, now_ms, pause};
 use muster_tests::{Stopwatch, eventually};
-use oracle::{BOUND, MemberState, Oracle, UNFIT_BOUND};
+use oracle::{BOUND, Oracle, UNFIT_BOUND};
 use seeds::{DEFAULT_SEEDS, Seed, parse_seeds};
-use site::Site;
+use site::{MEMBERS, Site};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,8 +61,13 @@ fn report(text: &str) {
     eprintln!("{} {text}", time_of_day());
 }
 
-/// Calls `step` for each member, again and again, while `work` runs.
-fn repeat_during<T>(interval: Duration, step: impl Fn(usize) + Sync, work: impl FnOnce() -> T) -> T {
+/// Calls `step` for each number below `count`, again and again, while `work` runs.
+fn repeat_during<T>(
+    count: usize,
+    interval: Duration,
+    step: impl Fn(usize) + Sync,
+    work: impl FnOnce() -> T,
+) -> T {
     struct StopOnDrop<'a>(&'a AtomicBool);
     impl Drop for StopOnDrop<'_> {
         fn drop(&mut self) {
@@ -71,7 +76,7 @@ fn repeat_during<T>(interval: Duration, step: impl Fn(usize) + Sync, work: impl 
     }
     let (stopped, step) = (&AtomicBool::new(false), &step);
     std::thread::scope(|scope| {
-        for member in 0..MEMBERS.len() {
+        for member in 0..count {
             scope.spawn(move || {
                 while !stopped.load(Ordering::Relaxed) {
                     step(member);
@@ -98,10 +103,11 @@ impl Drill<'_> {
         report(&format!("seed {seed}: {faults:?}; {} leads", self.site.leader()));
         let writes = Writes::new(self.site, seed.number());
         repeat_during(
+            self.site.members.len(),
             WRITE_INTERVAL,
             |member| writes.write(member),
             || match seed {
-                Seed::Member(_) | Seed::Lookup(_) | Seed::Operator(_) => self.suffer(&faults),
+                Seed::Member(_) | Seed::Lookup(_) | Seed::Operator(_) | Seed::Cut(_) => self.suffer(&faults),
                 Seed::Healthy => self.stay_healthy(),
             },
         );
@@ -156,7 +162,7 @@ impl Drill<'_> {
         let clock = Stopwatch::start();
         while clock.elapsed() < HEALTHY_DURATION {
             self.oracle.round();
-            for member in 0..MEMBERS.len() {
+            for member in self.site.all() {
                 // A busy machine can cause an election, which the status is right to report.
                 let alarm =
                     self.site.cli(member, &["status"]).err().filter(|status| !status.contains("no leader"));
@@ -168,8 +174,7 @@ impl Drill<'_> {
     fn wait_all_fit(&self) {
         self.site.wait_healthy(BOUND);
         eventually(BOUND, || {
-            let member_states = self.oracle.member_states();
-            ensure(member_states == [MemberState::Fit; 3], || format!("the members are {member_states:?}"))
+            ensure(self.oracle.are_all_fit(), || format!("the members are {:?}", self.oracle.member_states()))
         });
     }
 
@@ -210,23 +215,26 @@ impl Drill<'_> {
     }
 }
 
-/// Runs seeds on a new deployment until one fails, and returns that one.
+/// Runs seeds on a new deployment, until one needs another size or fails. Returns the one that has failed.
 fn run_until_failure(seeds: &mut VecDeque<Seed>) -> Option<Seed> {
-    let site = &Site::start();
+    let size = seeds.front()?.site_size();
+    let site = &Site::start(size);
     let applications = &Applications::start(site);
     let oracle = &Oracle::new(site, applications);
     let drill = Drill { site, applications, oracle };
     let has_failed = |seed: &Seed| catch_unwind(AssertUnwindSafe(|| drill.run(*seed))).is_err();
     let watch = |member| oracle.watch_member(member);
     let run = || {
-        std::iter::from_fn(|| seeds.pop_front()).find(has_failed).inspect(|seed| drill.report_failure(*seed))
+        let next = || seeds.pop_front_if(|seed| seed.site_size() == size);
+        std::iter::from_fn(next).find(has_failed).inspect(|seed| drill.report_failure(*seed))
     };
     repeat_during(
+        HEARTBEATING_PROVIDERS,
         HEARTBEAT_INTERVAL,
         |provider| applications.beat(provider),
         || {
-            repeat_during(SAMPLE_INTERVAL, watch, || {
-                repeat_during(SAMPLE_INTERVAL * 3, |_| oracle.watch_proxy(), run)
+            repeat_during(size, SAMPLE_INTERVAL, watch, || {
+                repeat_during(3, SAMPLE_INTERVAL * 3, |_| oracle.watch_proxy(), run)
             })
         },
     )

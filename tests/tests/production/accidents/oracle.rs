@@ -20,9 +20,8 @@
 
 use super::applications::{ARRIVALS, Application, Applications, LISTENED, STEADY, SWITCHING, version_of};
 use super::progress::ServedStates;
-use super::site::{CONFIGS, Site, get, send};
+use super::site::{CONFIGS, MEMBERS, Site, get, send};
 use muster_tests::client::JAVA_2;
-use muster_tests::production::MEMBERS;
 use muster_tests::wait::ensure;
 use muster_tests::{Stopwatch, eventually};
 use serde_json::json;
@@ -40,7 +39,7 @@ const SHOWN_VIOLATIONS: usize = 12;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemberState {
     Fit,
-    /// It is ready, and lists both other members as not up, although it needs them for a quorum.
+    /// It is ready, and lists fewer members as up than it needs for a quorum.
     Isolated,
     /// It says that it is not ready.
     Unfit,
@@ -49,11 +48,11 @@ pub(super) enum MemberState {
 }
 
 struct Observations {
-    member_states: [MemberState; 3],
+    member_states: Vec<MemberState>,
     /// The members that were unfit since this was last taken.
     were_unfit: BTreeSet<usize>,
     violations: Vec<String>,
-    samples: [usize; 3],
+    samples: Vec<usize>,
     /// By member, and data id or API key.
     served: BTreeMap<(usize, String), ServedStates>,
 }
@@ -69,10 +68,10 @@ pub(super) struct Oracle<'a> {
 impl<'a> Oracle<'a> {
     pub(super) fn new(site: &'a Site, applications: &'a Applications<'a>) -> Self {
         let observations = Observations {
-            member_states: [MemberState::Absent; 3],
+            member_states: vec![MemberState::Absent; site.members.len()],
             were_unfit: BTreeSet::new(),
             violations: Vec::new(),
-            samples: [0; 3],
+            samples: vec![0; site.members.len()],
             served: BTreeMap::new(),
         };
         Self {
@@ -87,8 +86,12 @@ impl<'a> Oracle<'a> {
         self.observations.lock().expect("not poisoned")
     }
 
-    pub(super) fn member_states(&self) -> [MemberState; 3] {
-        self.observations().member_states
+    pub(super) fn member_states(&self) -> Vec<MemberState> {
+        self.observations().member_states.clone()
+    }
+
+    pub(super) fn are_all_fit(&self) -> bool {
+        self.member_states().iter().all(|state| *state == MemberState::Fit)
     }
 
     /// Returns the members that were unfit since the last call.
@@ -98,7 +101,7 @@ impl<'a> Oracle<'a> {
 
     fn members_that_are(&self, member_state: MemberState) -> Vec<usize> {
         let member_states = self.member_states();
-        (0..MEMBERS.len()).filter(|member| member_states[*member] == member_state).collect()
+        self.site.all().filter(|member| member_states[*member] == member_state).collect()
     }
 
     fn has_isolated_member(&self) -> bool {
@@ -158,10 +161,11 @@ impl<'a> Oracle<'a> {
         let list = get(&self.site.administrator, server, "/v1/core/cluster/nodes?withInstances=false")
             .unwrap_or_default();
         let is_up = |node: &&serde_json::Value| node["state"] == "UP";
-        let is_alone = list["data"].as_array().is_some_and(|nodes| nodes.iter().filter(is_up).count() < 2);
+        let up = list["data"].as_array().map(|nodes| nodes.iter().filter(is_up).count());
         let groups = &list["data"][0]["extendInfo"]["raftMetaData"]["metaDataMap"];
         let voters = groups["naming_persistent_service_v2"]["raftGroupMember"].as_array().map(Vec::len);
-        if is_alone && voters != Some(1) { MemberState::Isolated } else { MemberState::Fit }
+        let is_in_minority = up.is_some_and(|up| 2 * up <= voters.unwrap_or(self.site.members.len()));
+        if is_in_minority { MemberState::Isolated } else { MemberState::Fit }
     }
 
     /// Samples the proxy. It may be down, but must not fail a read or a login that a member could serve.
@@ -184,7 +188,7 @@ impl<'a> Oracle<'a> {
     fn record(&self, verdict: Result<(), String>) {
         if let Err(violation) = verdict {
             let mut observations = self.observations();
-            let member_states = observations.member_states;
+            let member_states = observations.member_states.clone();
             observations.violations.push(format!(
                 "{}: {violation}, while the members are {member_states:?}",
                 super::time_of_day()
@@ -392,7 +396,7 @@ impl Round<'_> {
 
     fn status_reports_the_members(&self) {
         self.within(BOUND, "the status reports a member that is not fit", || {
-            if self.oracle.member_states() == [MemberState::Fit; 3] {
+            if self.oracle.are_all_fit() {
                 return Ok(());
             }
             self.at_fit_members(|member| self.oracle.site.cli(member, &["status"]).map_or(Ok(()), Err))

@@ -5,14 +5,17 @@ use super::machine::Machine;
 use muster_tests::http::Https;
 use muster_tests::node::START_DEADLINE;
 use muster_tests::observe::ELECTION_TIMEOUT;
-use muster_tests::process::Process;
-use muster_tests::production::{Deployment, MEMBERS};
+use muster_tests::process::{Process, run};
+use muster_tests::production::{self, Deployment, PORT};
 use muster_tests::wait::ensure;
 use muster_tests::{Proxy, Reply, Request, encode, eventually};
 use serde_json::Value;
+use std::process::Command;
 use std::sync::RwLock;
 use std::time::Duration;
 
+/// The members of the largest site. The example has the first three.
+pub(super) const MEMBERS: [&str; 5] = ["muster-1", "muster-2", "muster-3", "muster-4", "muster-5"];
 /// A frozen member never responds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Selects the namespace with the approval rule, the validator, the filter and the hook, and the group of the SDK drivers.
@@ -20,9 +23,9 @@ pub(super) const CONFIGS: &str = "/v1/cs/configs?tenant=prod&group=G";
 
 pub(super) struct Site {
     pub(super) deployment: Deployment,
-    pub(super) machines: [Machine; 3],
+    pub(super) machines: Vec<Machine>,
     pub(super) sources: [Sources; 3],
-    pub(super) members: [Https; 3],
+    pub(super) members: Vec<Https>,
     pub(super) proxy: Https,
     /// The administrator's token.
     pub(super) administrator: String,
@@ -33,20 +36,49 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) fn start() -> Self {
+    /// Starts the example, and adds members until it has `size`.
+    pub(super) fn start(size: usize) -> Self {
         let deployment = Deployment::reserve();
-        let machines = Machine::all(&deployment);
+        let machines = Machine::all(&deployment, &MEMBERS[..size]);
         deployment.start_all(|member| deployment.start(MEMBERS[member], &machines[member].environment));
-        Self {
-            sources: MEMBERS.map(|_| Sources::open()),
-            members: MEMBERS.map(|member| deployment.https(member)),
+        let site = Self {
+            sources: production::MEMBERS.map(|_| Sources::open()),
+            members: MEMBERS[..size].iter().map(|member| deployment.https(member)).collect(),
             proxy: deployment.https("nginx"),
             administrator: deployment.log_in(MEMBERS[0], "nacos").expect("the administrator logs in"),
             pipeline: deployment.secret("deploy.key"),
             write_permit: RwLock::default(),
             machines,
             deployment,
+        };
+        (production::MEMBERS.len()..size).for_each(|member| site.add_member(member));
+        site
+    }
+
+    /// Returns the numbers of all members.
+    pub(super) fn all(&self) -> std::ops::Range<usize> {
+        0..self.members.len()
+    }
+
+    /// Follows "Add a member" with the files of the first one. nginx keeps its three upstreams.
+    fn add_member(&self, member: usize) {
+        let name = MEMBERS[member];
+        let ip = self.deployment.address_of(name);
+        for listing in 0..member {
+            let path = self.file(listing, "cluster.conf");
+            let list = std::fs::read_to_string(&path).expect("the member list");
+            std::fs::write(path, format!("{list}{ip}:{PORT}\n")).expect("the member list is written");
         }
+        let first = self.members[0].addr.to_string();
+        self.copy_files(0, name, |settings| settings.replace(&first, &format!("{ip}:{PORT}")));
+        let certify = format!(
+            "req -x509 -CA ca.pem -CAkey secrets/ca.key -key {name}/server.key -out {name}/server.pem \
+             -subj /CN={name} -addext subjectAltName=IP:{ip} -addext basicConstraints=CA:FALSE"
+        );
+        let mut openssl = Command::new("openssl");
+        run(openssl.args(certify.split(' ')).current_dir(self.deployment.path("")), START_DEADLINE);
+        self.start_member(member);
+        eventually(START_DEADLINE, || self.cli(member, &["status"]));
     }
 
     pub(super) fn start_member(&self, member: usize) {
@@ -84,7 +116,9 @@ impl Site {
 
     /// Returns the links that lead to and from a member.
     pub(super) fn links_of(&self, member: usize) -> impl Iterator<Item = &Proxy> {
-        others(member).into_iter().flat_map(move |other| self.links_between(member, other))
+        self.all()
+            .filter(move |other| *other != member)
+            .flat_map(move |other| self.links_between(member, other))
     }
 
     pub(super) fn links_between(&self, one: usize, other: usize) -> [&Proxy; 2] {
@@ -100,9 +134,7 @@ impl Site {
 
     /// Waits until `muster status` exits with 0 at every member.
     pub(super) fn wait_healthy(&self, deadline: Duration) {
-        eventually(deadline, || {
-            (0..MEMBERS.len()).try_for_each(|member| self.cli(member, &["status"]).map(drop))
-        });
+        eventually(deadline, || self.all().try_for_each(|member| self.cli(member, &["status"]).map(drop)));
     }
 
     pub(super) fn leader(&self) -> usize {
@@ -110,9 +142,7 @@ impl Site {
             let node = get(&self.administrator, &self.members[0], "/v1/core/cluster/self")?;
             let leader = &node["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]
                 ["leader"];
-            (0..MEMBERS.len())
-                .find(|member| *leader == self.raft_address(*member))
-                .ok_or_else(|| node.to_string())
+            self.all().find(|member| *leader == self.raft_address(*member)).ok_or_else(|| node.to_string())
         })
     }
 
@@ -164,9 +194,9 @@ impl Site {
     }
 }
 
-/// Returns the two other members.
+/// Returns the two other members of a site of three.
 pub(super) fn others(member: usize) -> [usize; 2] {
-    [1, 2].map(|step| (member + step) % MEMBERS.len())
+    [1, 2].map(|step| (member + step) % production::MEMBERS.len())
 }
 
 /// Sends a request with a token or API key, or with none if it is empty. Fails only without a response.

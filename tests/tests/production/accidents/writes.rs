@@ -1,8 +1,7 @@
 //! Writes of every kind through every member, and the record of those that were acknowledged.
 
 use super::Random;
-use super::site::{CONFIGS, Site, call, get, send};
-use muster_tests::production::MEMBERS;
+use super::site::{CONFIGS, MEMBERS, Site, call, get, send};
 use muster_tests::wait::ensure;
 use muster_tests::{encode, name};
 use std::collections::BTreeMap;
@@ -106,13 +105,13 @@ impl<'a> Writes<'a> {
     /// Checks that the members list the same instances, and have every acknowledged write and its history.
     pub(super) fn verify(&self) -> Result<(), String> {
         for kind in ["durable", "ephemeral"] {
-            let lists = [0, 1, 2].map(|member| self.ports(member, kind));
+            let lists: Vec<_> = self.site.all().map(|member| self.ports(member, kind)).collect();
             ensure(lists.iter().all(|list| list.is_ok() && *list == lists[0]), || {
                 format!("{kind} instances: {lists:?}")
             })?;
         }
         ensure(!self.acknowledged().configs.is_empty(), || "no publish was acknowledged".to_owned())?;
-        (0..MEMBERS.len()).try_for_each(|member| {
+        self.site.all().try_for_each(|member| {
             self.verify_at(member).map_err(|error| format!("{}: {error}", MEMBERS[member]))
         })
     }
