@@ -88,3 +88,39 @@ fn writers_may_keep_a_privileged_check_but_not_change_it() {
     node.start_again();
     assert_eq!(stored(&UserSession::admin(&node))["user"], "probe");
 }
+
+#[test]
+fn only_an_administrator_may_send_a_secret_of_the_node() {
+    let grants = "[secrets]\nprobe = { env = 'PROBE_SECRET' }\n\
+                  [plugins.grants.HTTP]\nsecrets = ['probe']\n[plugins.grants.MYSQL]\nsecrets = ['probe']\n";
+    let node = start_with_auth(Config::new().append(grants).env("PROBE_SECRET", "Marked-Secret-probe"));
+    let admin = UserSession::admin(&node);
+    let team = admin.create_user("tina", &[("public:*:*", "rw")]);
+    admin.send("POST", "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port=1&ephemeral=false").ok();
+    let undo = "/nacos/v3/admin/muster/check/undo?serviceName=s";
+    for checker in [
+        json!({"type": "HTTP", "headers": "Authorization:${secret.token}", "token": "secret:probe"}),
+        json!({"type": "HTTP", "tls": "true", "tls-ca": "${secret.probe}"}),
+        json!({"type": "MYSQL", "user": "probe", "pwd": "secret:probe"}),
+    ] {
+        let text = encode(&checker.to_string());
+        let test = format!(
+            "/nacos/v3/admin/muster/services/test-check?serviceName=s&ip=127.0.0.1&port=1&healthChecker={text}"
+        );
+        assert_refused(&team.send("POST", &test));
+        assert_refused(&team.send("PUT", &target(ROUTES[0], &checker)));
+        admin.send("PUT", &target(ROUTES[0], &checker)).ok();
+        team.send("PUT", &target(ROUTES[0], &checker)).ok();
+
+        let mut changed = checker.clone();
+        changed[if checker["type"] == "HTTP" { "path" } else { "user" }] = "/other".into();
+        assert_refused(&team.send("PUT", &target(ROUTES[0], &changed)));
+        team.send("PUT", &target(ROUTES[0], &json!({"type": "NONE"}))).ok();
+        assert_refused(&team.send("POST", undo));
+    }
+    team.send(
+        "PUT",
+        &target(ROUTES[0], &json!({"type": "MYSQL", "user": "probe", "pwd": "Marked-Secret-own"})),
+    )
+    .ok();
+}

@@ -10,8 +10,11 @@ use muster_core::plugin::{Descriptor, Settings};
 use muster_settings::plugin_secrets::parse_reference;
 use muster_wasm::HealthCheck;
 
-/// Rejects privileged settings unless the caller is an administrator. `stored` has the current settings for
-/// the same plugin.
+/// Rejects privileged settings and references to the node's secrets unless the caller is an administrator.
+/// `stored` has the current settings for the same plugin.
+///
+/// A secret is granted to a plugin in all namespaces. Without this rule, a team that copies its neighbour's
+/// `token=secret:probe-token` would receive that token at its own server.
 ///
 /// Anyone may write back an unchanged check, as tools do that edit other parts of a service cluster. Any
 /// other change could alter what the privileged settings mean: `path` decides what a `POST` does.
@@ -25,6 +28,10 @@ pub(super) async fn authorize(
     let customized = non_defaults(&descriptor, settings);
     let mut privileged = plugin.privileged_settings();
     privileged.retain(|key| customized.iter().any(|(name, _)| name == key));
+    let references = descriptor
+        .secrets()
+        .filter(|key| settings.get(*key).is_some_and(|text| parse_reference(text).is_some()));
+    privileged.extend(references.map(|key| format!("{key}=secret:NAME")));
     let is_unchanged = || stored.is_some_and(|stored| non_defaults(&descriptor, stored) == customized);
     if privileged.is_empty() || is_unchanged() || is_administrator(call).await {
         return Ok(());
