@@ -133,3 +133,30 @@ fn a_user_selects_only_among_the_namespaces_that_it_may_see() {
         assert_eq!(run(&mut command, DEADLINE).trim(), "text");
     }
 }
+
+#[test]
+fn a_filter_is_bound_in_one_namespace_unless_all_are_named() {
+    let node = Node::start();
+    for namespace in ["public", "prod"] {
+        for port in 1..=3 {
+            let instance = format!("namespaceId={namespace}&serviceName=web&ip=127.0.0.1&port={port}");
+            node.post(format!("/nacos/v1/ns/instance?{instance}")).ok();
+        }
+    }
+    let listed = || {
+        ["public", "prod"].map(|namespace| {
+            let list =
+                node.get(format!("/nacos/v1/ns/instance/list?namespaceId={namespace}&serviceName=web"));
+            list.json()["hosts"].as_array().expect("hosts").len()
+        })
+    };
+    prints(&node, 0, "plugin bind subset size=1 --service web --timeout 5s", "subset public * web");
+    assert_eq!(listed(), [1, 3]);
+    prints(&node, 0, "plugin bind subset size=2 --service web --timeout 5s -n *", "subset * * web");
+    assert_eq!(listed(), [1, 2]);
+    prints(&node, 0, "plugin unbind subset --service web", "the filter still applies");
+    prints(&node, 1, "plugin unbind subset --service web", "in all namespaces; to remove that binding");
+    assert_eq!(listed(), [2, 2]);
+    prints(&node, 0, "plugin unbind subset --service web -n *", "PLUGIN NAMESPACE");
+    assert_eq!(listed(), [3, 3]);
+}

@@ -139,3 +139,18 @@ fn the_audit_log_names_the_permission_that_changed_in_a_large_role() {
         })
     });
 }
+
+#[test]
+fn binding_a_filter_needs_write_access_to_its_scope() {
+    let node = start_with_auth(Config::new());
+    let team = UserSession::admin(&node).create_user("tina", &[("pay:*:*", "rw"), ("plugins/canary", "rw")]);
+    for action in ["bind", "unbind"] {
+        for (scope, status) in
+            [("", 403), ("&namespace=prod", 403), ("&namespace=pa*", 403), ("&namespace=pay", 200)]
+        {
+            let reply =
+                team.send("POST", &format!("/nacos/v3/admin/muster/plugins/{action}?name=canary{scope}"));
+            assert_eq!(reply.status, status, "{action} {scope}: {}", reply.body);
+        }
+    }
+}

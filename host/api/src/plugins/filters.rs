@@ -31,7 +31,7 @@ types! {
         pub binding: FilterBindingParams,
     }
 
-    /// Identifies a binding.
+    /// Identifies a binding. Changing it needs write access to the plugin, and to all services in its scope.
     pub struct FilterBindingParams {
         /// The filter plugin.
         pub name: String,

@@ -1,7 +1,7 @@
 //! `muster plugin bind|unbind|filters`: manages the cluster's push filter bindings.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, runtime};
+use super::super::{Failure, exit, runtime, warn};
 use crate::arguments::{PluginSettingsArgs, deadline, non_blank};
 use crate::output::OutputArgs;
 use muster_api::Route;
@@ -9,18 +9,20 @@ use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
 };
 use muster_command::namespaces;
+use muster_core::check_binding::ANY;
+use muster_core::ids::PUBLIC;
 use serde_json::json;
 use std::time::Duration;
 
-/// Scope of a binding. An omitted field matches everything.
+/// Scope of a binding. An omitted group or service matches all.
 #[derive(Debug, clap::Args)]
 struct FilterScopeArgs {
     /// Name of the push filter
     #[arg(value_name = "NAME")]
     name: String,
-    /// Apply only to services in the namespace with this ID or name
-    #[arg(long, short, value_parser = non_blank)]
-    namespace: Option<String>,
+    /// Namespace ID or name; '*' is all namespaces
+    #[arg(long, short, env = "MUSTER_NAMESPACE", default_value = PUBLIC, value_parser = non_blank)]
+    namespace: String,
     /// Apply only to services in this group
     #[arg(long, short, value_parser = non_blank)]
     group: Option<String>,
@@ -62,30 +64,54 @@ pub(crate) struct FilterListArgs {
 }
 
 impl FilterScopeArgs {
-    async fn params(&self, server: &NodeClient) -> Result<FilterBindingParams, Failure> {
-        let name = self.name.clone();
-        let group = self.group.clone();
-        let service = self.service.clone();
-        Ok(FilterBindingParams { name, namespace: self.namespace_id(server).await?, group, service })
+    /// Returns the scope, and the namespaces in which the cluster has bound this filter to its services.
+    /// `None` is all namespaces.
+    async fn resolve(
+        &self,
+        server: &NodeClient,
+    ) -> Result<(FilterBindingParams, Vec<Option<String>>), Failure> {
+        let bindings = server.call(&ListFilterBindings {}).await.map(|all| all.data).unwrap_or_default();
+        let argument = Some(self.namespace.clone());
+        // An ID that a binding uses wins over a name, even if nothing else uses it.
+        let is_in_use = bindings.iter().any(|binding| binding.namespace == argument);
+        let is_alike = |binding: &PushFilterBinding| {
+            binding.by == FilterSource::Cluster
+                && binding.plugin == self.name
+                && binding.group == self.group
+                && binding.service == self.service
+        };
+        let bound: Vec<_> = bindings.into_iter().filter(is_alike).map(|binding| binding.namespace).collect();
+        let namespace = match self.namespace.as_str() {
+            ANY if !bound.contains(&argument) => None,
+            name if is_in_use || name.contains('*') => argument,
+            name => Some(namespaces::resolve(server, name).await?),
+        };
+        let Self { name, group, service, .. } = self;
+        let scope = FilterBindingParams {
+            name: name.clone(),
+            namespace,
+            group: group.clone(),
+            service: service.clone(),
+        };
+        Ok((scope, bound))
     }
 
-    /// Resolves `--namespace`. An ID that a binding uses wins over a name, even if nothing else uses it.
-    async fn namespace_id(&self, server: &NodeClient) -> Result<Option<String>, Failure> {
-        let Some(argument) = &self.namespace else { return Ok(None) };
-        let bindings = server.call(&ListFilterBindings {}).await.map(|bindings| bindings.data);
-        if argument.contains('*')
-            || bindings.iter().flatten().any(|binding| binding.namespace == self.namespace)
-        {
-            return Ok(Some(argument.clone()));
-        }
-        Ok(Some(namespaces::resolve(server, argument).await?))
+    fn describe_wider_binding(&self) -> String {
+        format!("{} is bound to these services in all namespaces", self.name)
     }
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
     let settings = serde_json::Value::Object(bind.settings.to_object()?).to_string();
+    let (binding, bound) = runtime()?.block_on(bind.scope.resolve(&bind.server))?;
+    if binding.namespace.is_some() && bound.contains(&None) {
+        warn(format!(
+            "{}, which stays as it is; to change that, pass -n '*'",
+            bind.scope.describe_wider_binding()
+        ));
+    }
     let request = BindFilter {
-        binding: runtime()?.block_on(bind.scope.params(&bind.server))?,
+        binding,
         settings: Some(settings),
         on_fault: bind.on_fault.clone(),
         timeout: bind.timeout.map(|timeout| format!("{}ms", timeout.as_millis())),
@@ -94,8 +120,15 @@ pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
 }
 
 pub(super) fn unbind(FilterUnbindArgs { scope, server }: &FilterUnbindArgs) -> Result<u8, Failure> {
-    let request = UnbindFilter { binding: runtime()?.block_on(scope.params(server))? };
-    send(server, &request, OutputArgs::default())
+    let (binding, bound) = runtime()?.block_on(scope.resolve(server))?;
+    if binding.namespace.is_some() && bound.contains(&None) {
+        let wider = format!("{}; to remove that binding, pass -n '*'", scope.describe_wider_binding());
+        if !bound.contains(&binding.namespace) {
+            return Err(Failure::failed(format!("nothing was changed: {wider}")));
+        }
+        warn(format!("the filter still applies: {wider}"));
+    }
+    send(server, &UnbindFilter { binding }, OutputArgs::default())
 }
 
 pub(super) fn show(show: &FilterListArgs) -> Result<u8, Failure> {

@@ -7,7 +7,8 @@ use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
 };
 use muster_core::Millis;
-use muster_core::access::{ResourceKind, ResourceRef};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::check_binding::ANY;
 use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{BoundNames, FilterBinding, PluginOp};
@@ -47,7 +48,7 @@ async fn bind(
     request: BindFilter,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
     let name = &request.binding.name;
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
+    authorize(call, &request.binding)?;
     let timeout = match &request.timeout {
         None => FILTER_TIMEOUT,
         Some(text) => settings::parse_duration(text)
@@ -71,7 +72,7 @@ async fn unbind(
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
     let name = &request.binding.name;
     let scope = scope(&request.binding);
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
+    authorize(call, &request.binding)?;
     let bindings = call.app.desired.filter_bindings();
     if !bindings.iter().any(|(plugin, bound)| plugin == name && bound.scope == scope) {
         return Err(ApiError::illegal(format!(
@@ -79,6 +80,14 @@ async fn unbind(
         )));
     }
     commit(call, name, PluginOp::Unbind(scope)).await
+}
+
+/// Requires write access to the plugin and to every service in the scope, whose lists it changes.
+fn authorize(call: &HttpCall<'_, FilterBinder>, binding: &FilterBindingParams) -> Result<(), ApiError> {
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &binding.name))?;
+    let [namespace, group, name] =
+        [&binding.namespace, &binding.group, &binding.service].map(|part| part.as_deref().unwrap_or(ANY));
+    call.authorize_action(Action::Write, ResourceRef { kind: ResourceKind::Services, namespace, group, name })
 }
 
 /// Commits a change, and responds once it is effective on this node.
