@@ -1,6 +1,7 @@
 //! Health checks in a cluster: one member probes each instance, the result is replicated, and probing fails
 //! over.
 
+use muster_tests::cli::muster_at;
 use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
@@ -143,11 +144,13 @@ fn check_without_verdicts_is_reported_by_every_member_and_announced_once_through
 
     let event = receiver.wait_for("service.unchecked");
     assert_eq!(event["fields"]["message"], format!("SCRIPT on 127.0.0.1:{}: login refused", refusing.port));
-    let detail =
-        format!("no verdicts for 127.0.0.1:{} of public/DEFAULT_GROUP/db: login refused", refusing.port);
     for node in cluster.all() {
-        let overview = node.get("/nacos/v3/admin/muster/overview").data().to_string();
-        assert!(overview.contains(&detail), "{overview}");
+        eventually(ELECTION_TIMEOUT, || {
+            let (code, status) = muster_at(node, &["status"]);
+            let is_named =
+                status.contains("gets no verdicts from its check") && status.contains("login refused");
+            ensure(code == Some(0) && is_named, || status)
+        });
     }
     let wait_for_reporter = |cluster: &Cluster| {
         let reports = |index: &usize| {

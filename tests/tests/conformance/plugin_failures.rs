@@ -119,7 +119,7 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
         "the lookup address-server has failed",
         "status 404",
         "the hook webhook (webhook) has failed",
-        "the check guest of instance 127.0.0.1:7 of public/DEFAULT_GROUP/checked has given no verdict",
+        "gets no verdicts from its check for 1 of its instances",
         "the filter guest for subscriber 127.0.0.1 of public/DEFAULT_GROUP/zoned has failed",
     ] {
         assert!(text.contains(part), "no {part:?} in {text}");

@@ -156,7 +156,7 @@ pub(super) fn problems(
     }
     // The members' status names these plugins too.
     let may_see_plugin = |plugin: &str| may_read_members || may_read_plugin(call, plugin);
-    problems.extend(rules::of_plugins(survey, may_read_members, may_see_plugin));
+    problems.extend(rules::of_plugins(survey, may_see_plugin));
     problems.extend(rules::of_rollouts(survey, may_see_plugin, |plugin| paused_since(call, plugin)));
     problem::sort(&mut problems);
     (problems, stale_listeners)

@@ -40,7 +40,7 @@ fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterH
     let survey = ClusterSurvey { comparison: Arc::new(comparison), ..ClusterSurvey::from_reports(&members) };
     let mut problems = rules::of_members(&survey);
     problems.extend(rules::of_quorum(&survey));
-    problems.extend(rules::of_plugins(&survey, true, |_| true));
+    problems.extend(rules::of_plugins(&survey, |_| true));
     problems.extend(rules::of_rollouts(&survey, |_| true, |_| None));
     verdict(problems, members)
 }
@@ -278,4 +278,11 @@ fn a_failure_of_an_unknown_kind_does_not_hide_the_others() {
     let failures = json!({"total": 2, "items": [failure("future"), failure("lookup")]});
     let health = health(|all| all[2]["status"]["pluginFailures"] = failures);
     assert_findings(&health, &["the lookup dns has failed 3 times", "has 1 more"]);
+}
+
+#[test]
+fn checks_without_verdicts_are_no_fault_of_the_cluster() {
+    let failure = json!({"kind": "check", "plugin": "REDIS", "code": "c", "message": "m", "count": 3, "since": 0, "last": 0});
+    let health = health(|all| all[2]["status"]["pluginFailures"] = json!({"total": 30, "items": [failure]}));
+    assert!(health.well, "{health:?}");
 }

@@ -6,7 +6,7 @@ use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::Millis;
-use muster_core::plugin_failure::{FailureKind, PluginFailure};
+use muster_core::plugin_failure::{FailureKind, LastingFailures, PluginFailure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members' reports on one plugin.
@@ -25,13 +25,11 @@ impl Reports {
     }
 }
 
-/// Returns one problem per plugin and kind, with the members that report it. Its detail names the instance of
-/// a check only for a caller who `may_read_members`, whose status names it too.
-pub(crate) fn of_plugins(
-    survey: &ClusterSurvey,
-    may_read_members: bool,
-    is_visible: impl Fn(&str) -> bool,
-) -> Vec<Problem> {
+/// Returns one problem per plugin and kind, with the members that report it.
+///
+/// A check without verdicts is a warning about its service instead. Otherwise one team's wrong password would
+/// fail `muster status --wait`, and so stop every rolling restart.
+pub(crate) fn of_plugins(survey: &ClusterSurvey, is_visible: impl Fn(&str) -> bool) -> Vec<Problem> {
     let mut found = BTreeMap::<(Code, String), Reports>::new();
     for member in &survey.members {
         let (name, Some(status)) = (&member.listed.address, &member.status) else { continue };
@@ -48,19 +46,16 @@ pub(crate) fn of_plugins(
             );
             found.entry((Code::PluginFailing, plugin.clone())).or_default().add(name, finding);
         }
-        let failures = &status.plugin_failures.items;
-        let unlisted = status.plugin_failures.total.saturating_sub(failures.len());
-        for (index, failure) in failures.iter().enumerate() {
+        let LastingFailures { total, items } = &status.plugin_failures;
+        let unlisted = total.saturating_sub(items.len());
+        let failures: Vec<_> = items.iter().filter_map(|one| Some((one, describe(name, one)?))).collect();
+        for (index, (failure, finding)) in failures.iter().enumerate() {
             let is_quarantined = status.quarantined_plugins.contains(&failure.plugin);
             let code = if is_quarantined { Code::PluginQuarantined } else { Code::PluginFailing };
             let reports = found.entry((code, failure.plugin.clone())).or_default();
-            reports.add(name, describe(name, failure));
-            reports.oldest = reports
-                .oldest
-                .take()
-                .into_iter()
-                .chain([(failure.since, detail(failure, may_read_members))])
-                .min();
+            reports.add(name, finding.clone());
+            reports.oldest =
+                reports.oldest.take().into_iter().chain([(failure.since, failure.message.clone())]).min();
             if unlisted > 0 && index + 1 == failures.len() {
                 reports.add(
                     name,
@@ -109,16 +104,6 @@ pub(crate) fn of_rollouts(
     problems.collect()
 }
 
-fn detail(failure: &PluginFailure, may_read_members: bool) -> String {
-    let message = &failure.message;
-    match (failure.kind, failure.service(), &failure.target) {
-        (FailureKind::Check, Some(service), Some(target)) if may_read_members => {
-            format!("no verdicts for {target} of {service}: {message}")
-        }
-        _ => message.clone(),
-    }
-}
-
 fn quarantine(member: &str, plugin: &str) -> ProblemText {
     ProblemText::new(
         format!(
@@ -130,17 +115,18 @@ fn quarantine(member: &str, plugin: &str) -> ProblemText {
     )
 }
 
-fn describe(member: &str, failure: &PluginFailure) -> ProblemText {
+/// Returns `None` for a check.
+fn describe(member: &str, failure: &PluginFailure) -> Option<ProblemText> {
     let PluginFailure { plugin, message, count, .. } = failure;
     let service = failure.service().unwrap_or_default();
     let target = failure.target.as_deref().unwrap_or("-");
     let [namespace, group, name] = [&failure.namespace_id, &failure.group_name, &failure.service_name]
         .map(|name| name.as_deref().unwrap_or_default());
-    let see = |subject: &str| {
-        let service = shell::select(namespace, group, name);
-        let target = shell::quote(target);
-        format!("see `muster explain {subject} {service} {target}` and `muster plugin status {plugin}`")
-    };
+    let explain = format!(
+        "muster explain subscriber {} {}",
+        shell::select(namespace, group, name),
+        shell::quote(target)
+    );
     let (subject, advice) = match failure.kind {
         FailureKind::Lookup => (
             format!("the lookup {plugin}"),
@@ -148,13 +134,13 @@ fn describe(member: &str, failure: &PluginFailure) -> ProblemText {
              `muster lookup show`"
                 .into(),
         ),
-        FailureKind::Check => (
-            format!("the check {plugin} of instance {target} of {service}"),
-            format!("the instance keeps its last health, unchecked; {}", see("instance")),
-        ),
+        FailureKind::Check => return None,
         FailureKind::Filter => (
             format!("the filter {plugin} for subscriber {target} of {service}"),
-            format!("the subscriber gets the list that on-fault selects; {}", see("subscriber")),
+            format!(
+                "the subscriber gets the list that on-fault selects; see `{explain}` and \
+                 `muster plugin status {plugin}`"
+            ),
         ),
         FailureKind::Hook => (
             format!("the hook {target} ({plugin})"),
@@ -163,10 +149,8 @@ fn describe(member: &str, failure: &PluginFailure) -> ProblemText {
         ),
     };
     let since = format_utc(failure.since, "%F %T UTC");
-    let state = if failure.kind == FailureKind::Check {
-        "has given no verdict".to_owned()
-    } else {
-        format!("has failed {count} times")
-    };
-    ProblemText::new(format!("on {member}, {subject} {state} since {since}: {message}"), advice)
+    Some(ProblemText::new(
+        format!("on {member}, {subject} has failed {count} times since {since}: {message}"),
+        advice,
+    ))
 }
