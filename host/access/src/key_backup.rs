@@ -17,6 +17,13 @@ use std::num::NonZeroU32;
 
 /// Name of the file in a backup. Other algorithms or another number of iterations need another name.
 pub const FILE_NAME: &str = "token-key.v1";
+/// What a backup without the file loses.
+pub const LOSS: &str = "a restore of its backups ends all logins, and most running applications are then \
+                        refused until they restart";
+/// How to get backups with the file.
+pub const REMEDY: &str = "add the line `secret = \"VALUE\"` to the section [cluster] of its settings \
+                          (MUSTER_CLUSTER__SECRET in a container), with a VALUE from `openssl rand -hex 32`; \
+                          then restart the node, and take a new backup";
 /// The row that holds the signing key.
 pub const ROW_KEY: RowKey = RowKey::Access(AccessKey::TokenSecret);
 /// 600,000 iterations of PBKDF2-HMAC-SHA256 for each guess, as is usual for passwords.

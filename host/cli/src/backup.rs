@@ -1,8 +1,10 @@
 //! `muster backup`.
 
 use super::node_api::NodeClient;
-use super::{Failure, eprint_line, exit, runtime};
+use super::{Failure, eprint_line, exit, runtime, warn};
 use crate::output::date;
+use muster_access::key_backup;
+use muster_api::access::GetSession;
 use muster_api::members::GetBackup;
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_raft::backup::{BackupHeader, BackupVerifier, VerifiedBackup};
@@ -34,13 +36,29 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
         }
         _ => download(&backup.server, &mut io::stdout().lock())?,
     };
-    let VerifiedBackup { header, rows, bytes, keys } = verified;
+    let VerifiedBackup { header, rows, bytes, keys, files } = verified;
     eprint_line(&format!(
         "Backed up {rows} rows, {bytes} bytes, {}.{}",
         describe_backup(&header),
         describe_keys(&keys)
     ));
+    if !files.contains(key_backup::FILE_NAME) {
+        warn_of_lost_logins(&backup.server)?;
+    }
     Ok(exit::OK)
+}
+
+/// Says what a backup without the token signing key loses, unless clients need no login.
+fn warn_of_lost_logins(server: &NodeClient) -> Result<(), Failure> {
+    let session = runtime()?.block_on(server.call(&GetSession {}));
+    if !session.is_ok_and(|session| !session.data.auth_enabled) {
+        warn(format!(
+            "the node has no usable cluster.secret, so {}. To prevent that, {}",
+            key_backup::LOSS,
+            key_backup::REMEDY
+        ));
+    }
+    Ok(())
 }
 
 /// Streams the backup to `out` and verifies that it is complete.

@@ -95,10 +95,10 @@ enum Command {
     },
     /// Write a settings file for one node, or for each member of a cluster
     ///
-    /// For a cluster, writes a directory for each member with its settings, the member list and a generated
-    /// secret. On an address other than loopback, the settings require logins, and have a generated key that
-    /// encrypts the cipher- configurations. To grow or restore an existing node, pass --from. Never
-    /// overwrites a file.
+    /// Writes the settings and a generated cluster secret. For a cluster, each member gets a directory, which
+    /// has the member list too. On an address other than loopback, the settings require logins, and have a
+    /// generated key that encrypts the cipher- configurations. To grow or restore an existing node, pass
+    /// --from. Never overwrites a file.
     Init(init::InitArgs),
     /// Validate a settings file and report all errors
     ///
@@ -240,8 +240,9 @@ enum Command {
     /// instead of secret:NAME. It does not hold ephemeral instances, node settings, or the values of
     /// [secrets].
     ///
-    /// Once there is an administrator, the command needs a login or a key in MUSTER_TOKEN with the permission
-    /// backups/*=r, unless the node's own user runs it on the node's machine.
+    /// Once there is an administrator or clients must log in, the command needs a login or a key in
+    /// MUSTER_TOKEN with the permission backups/*=r, unless the node's own user runs it on the node's
+    /// machine.
     Backup(backup::BackupArgs),
     /// Restore a backup into the data directory of a new node or cluster
     ///

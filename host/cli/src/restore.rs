@@ -97,8 +97,8 @@ fn cluster_secrets(arguments: &DataDirArgs) -> Result<Vec<Secret>, Failure> {
     let cluster = &settings.cluster;
     if cluster.secret.is_none() {
         return Err(Failure::usage(
-            "--keep-logins needs cluster.secret: name settings that have it with --config, instead of \
-             --data-dir",
+            "--keep-logins needs the cluster.secret that the node had at the backup. Name settings that have \
+             it with --config. If the node had none, omit --keep-logins, and restart the applications",
         ));
     }
     let references = || cluster.secret.iter().chain(&cluster.previous_secret);

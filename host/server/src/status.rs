@@ -47,6 +47,8 @@ pub(crate) struct StatusSources {
     pub(crate) grpc: Arc<muster_protocols::grpc::GrpcServer>,
     pub(crate) configs: muster_config::ConfigService,
     pub(crate) data_file: PathBuf,
+    /// Whether backups can hold the token signing key.
+    pub(crate) has_backup_secret: bool,
     pub(crate) sites: muster_sites::Sites,
     pub(crate) naming: NamingHandle,
     pub(crate) limits: ParamLimits,
@@ -202,6 +204,7 @@ impl StatusCollector {
                 .as_ref()
                 .map(|counters| registry_counts(self.0.sources.clock.now(), counters, silence.flatten())),
             access: Some(access.status(review.ok().flatten().as_ref())),
+            backups_lack_logins: !self.0.sources.has_backup_secret,
             admission: Some(self.admission()),
             certificates: Some(self.certificates()),
             encryption: self.0.sources.configs.encryption_status(),

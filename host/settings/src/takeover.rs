@@ -1,4 +1,4 @@
-//! Extracts the settings that a node's data and clients depend on, for the settings of further members.
+//! Extracts the settings that do not depend on a node's machine, for the settings of further nodes.
 
 use super::plugin_secrets::parse_reference;
 use super::{Settings, SettingsError, read_text};
@@ -6,15 +6,43 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// The keys that every new member gets a value of its own for.
-const OWN_KEYS: [&str; 4] = ["node.data-dir", "node.address", "cluster.secret", "lookup.type"];
+/// The keys that every new node gets a value of its own for.
+const OWN_KEYS: [&str; 5] =
+    ["node.data-dir", "node.address", "cluster.secret", "lookup.type", "plugins.directory"];
+/// The keys that describe one machine or one list of members. A name without a dot is a whole section.
+const LOCAL_KEYS: [&str; 13] = [
+    "node",
+    "lookup",
+    "http.bind",
+    "grpc.bind",
+    "grpc.cluster-bind",
+    "udp.bind",
+    "dns.bind",
+    "cluster.bind",
+    "cluster.secret",
+    "cluster.previous-secret",
+    "cluster.bootstrap-expect",
+    "plugins.directory",
+    "plugins.cache-dir",
+];
+/// The keys whose values are paths, apart from those in `[secrets]` and `[[site]]`.
+const FILE_KEYS: [&str; 8] = [
+    "access.ldap.ca",
+    "access.oidc.ca",
+    "http.tls.certificate",
+    "http.tls.key",
+    "http.tls.client-ca",
+    "grpc.tls.certificate",
+    "grpc.tls.key",
+    "grpc.tls.client-ca",
+];
 
-/// `[access]` and `[config.encryption]` of a settings file, with the secrets and files that they refer to.
+/// The settings of a file that hold for any machine, with the secrets and files that they refer to.
 ///
 /// It has no `Debug`, because the texts may contain literal keys and passwords.
 pub struct Takeover {
-    /// The two sections, as TOML.
-    pub sections: String,
+    /// The TOML of each section, by its name. Only `[secrets]` is missing.
+    pub sections: BTreeMap<String, String>,
     /// The lines for `[secrets]`.
     pub secrets: String,
     /// The files to copy, by the name that the texts give them.
@@ -23,6 +51,10 @@ pub struct Takeover {
     pub omitted: Vec<String>,
     /// The data directory of the node.
     pub data_dir: PathBuf,
+    /// The directory of its own plugins, which the rules may name.
+    pub plugin_dir: Option<PathBuf>,
+    /// Whether a port offers TLS.
+    pub has_tls: bool,
 }
 
 /// Why settings cannot be taken over.
@@ -41,8 +73,11 @@ pub enum TakeoverError {
     /// A reference has no entry in `[secrets]`.
     #[error("the secret {0:?} is not in the file's section [secrets]; add it there")]
     SecretUnknown(String),
-    /// Two files would get one name, or a path has none.
-    #[error("{} needs a file name that no other secret or certificate has; rename it", .0.display())]
+    /// Another secret has the name that the new settings give the cluster secret.
+    #[error("the new settings need the name `cluster` in [secrets]; rename the existing secret")]
+    ReservedName,
+    /// A path has no file name.
+    #[error("{} is not the name of a file", .0.display())]
     FileName(PathBuf),
     /// The parser's own message could quote a secret.
     #[error("{} cannot be converted; copy its settings by hand", .0.display())]
@@ -62,36 +97,61 @@ impl Takeover {
             return Err(TakeoverError::AccessUnknown(path.to_owned()));
         }
         let directory = path.parent().unwrap_or(Path::new(""));
-        let mut rest: Table = text.parse().map_err(|_| TakeoverError::Conversion(path.to_owned()))?;
-        let mut taken: Table = rest.remove_entry("access").into_iter().collect();
-        let config = rest.get_mut("config").and_then(Value::as_table_mut);
-        if let Some(encryption) = config.and_then(|config| config.remove_entry("encryption")) {
-            taken.insert("config".into(), Value::Table([encryption].into_iter().collect()));
-        }
+        let unconvertible = || TakeoverError::Conversion(path.to_owned());
+        let mut table: Table = text.parse().map_err(|_| unconvertible())?;
+        let omitted = remove_local_keys(&mut table, &settings);
         let mut files = BTreeMap::new();
-        for provider in ["ldap", "oidc"] {
-            let ca = taken.get_mut("access").and_then(|access| access.get_mut(provider)?.get_mut("ca"));
-            relocate(ca, directory, &mut files)?;
+        for key in FILE_KEYS {
+            relocate(value_at(&mut table, key), directory, &mut files)?;
+        }
+        for site in table.get_mut("site").and_then(Value::as_array_mut).into_iter().flatten() {
+            relocate(site.get_mut("tls-ca"), directory, &mut files)?;
+        }
+        if let Some(name) = secret_names(&settings).find(|name| !settings.secrets.contains_key(*name)) {
+            return Err(TakeoverError::SecretUnknown(name.to_owned()));
         }
         let mut secrets = String::new();
-        for name in secret_names(&settings) {
-            let source = rest.get_mut("secrets").and_then(|all| all.as_table_mut()?.remove(name));
-            let mut source = source.ok_or_else(|| TakeoverError::SecretUnknown(name.to_owned()))?;
-            relocate(source.get_mut("file"), directory, &mut files)?;
-            secrets += &format!("{} = {source}\n", Value::from(name));
+        if let Some(Value::Table(all)) = table.remove("secrets") {
+            for (name, mut source) in all.into_iter().filter(|(name, _)| is_shared_secret(&settings, name)) {
+                if name == "cluster" {
+                    return Err(TakeoverError::ReservedName);
+                }
+                relocate(source.get_mut("file"), directory, &mut files)?;
+                secrets += &format!("{} = {source}\n", Value::from(name));
+            }
         }
+        let section = |(name, value): (String, Value)| {
+            let text = toml::to_string(&Table::from_iter([(name.clone(), value)]));
+            Ok((name, text.map_err(|_| unconvertible())?))
+        };
         Ok(Self {
-            sections: toml::to_string(&taken).map_err(|_| TakeoverError::Conversion(path.to_owned()))?,
+            sections: table.into_iter().map(section).collect::<Result<_, TakeoverError>>()?,
             secrets,
             files,
-            omitted: omitted_keys(&rest, &settings),
+            omitted,
             data_dir: directory.join(&settings.node.data_dir),
+            plugin_dir: settings.plugins.directory.as_ref().map(|plugins| directory.join(plugins)),
+            has_tls: settings.http.tls.enabled || settings.grpc.tls.enabled,
         })
     }
 }
 
-/// Returns the secrets that the two sections refer to, each once.
-fn secret_names(Settings { access, config, .. }: &Settings) -> std::collections::BTreeSet<&str> {
+/// Returns the value of a dotted key.
+fn value_at<'a>(table: &'a mut Table, key: &str) -> Option<&'a mut Value> {
+    let mut names = key.split('.');
+    let section = table.get_mut(names.next()?)?;
+    names.try_fold(section, |value, name| value.get_mut(name))
+}
+
+/// Returns false for the secret of the existing members, unless another setting needs it too.
+fn is_shared_secret(settings: &Settings, name: &str) -> bool {
+    let mut of_members = settings.cluster.secret.iter().chain(&settings.cluster.previous_secret);
+    !of_members.any(|secret| parse_reference(secret.reveal()) == Some(name))
+        || secret_names(settings).any(|needed| needed == name)
+}
+
+/// Returns the secrets without which the clients cannot log in, or the data cannot be read.
+fn secret_names(Settings { access, config, .. }: &Settings) -> impl Iterator<Item = &str> {
     let values = [
         access.bootstrap_password.as_ref(),
         access.nacos_token_secret.as_ref(),
@@ -99,10 +159,10 @@ fn secret_names(Settings { access, config, .. }: &Settings) -> std::collections:
         access.ldap.as_ref().and_then(|ldap| ldap.bind.as_ref()).map(|(_, password)| password),
     ];
     let values = values.into_iter().flatten().chain(&config.encryption.keys);
-    values.filter_map(|value| parse_reference(value.reveal())).collect()
+    values.filter_map(|value| parse_reference(value.reveal()))
 }
 
-/// Replaces a path by its file name, and records the file in `files`.
+/// Replaces a path by its file name, and records the file in `files`. A second `key` becomes `2-key`.
 fn relocate(
     value: Option<&mut Value>,
     directory: &Path,
@@ -110,27 +170,40 @@ fn relocate(
 ) -> Result<(), TakeoverError> {
     let Some(Value::String(written)) = value else { return Ok(()) };
     let source = directory.join(&*written);
-    let name = source.file_name().and_then(|name| name.to_str());
-    let name = name.filter(|name| files.get(*name).is_none_or(|other| *other == source));
-    *written = name.ok_or_else(|| TakeoverError::FileName(source.clone()))?.to_owned();
+    let name = source
+        .file_name()
+        .and_then(|name| name.to_str())
+        .ok_or_else(|| TakeoverError::FileName(source.clone()))?;
+    *written = name.to_owned();
+    let mut number = 1;
+    while files.get(written).is_some_and(|other| *other != source) {
+        number += 1;
+        *written = format!("{number}-{name}");
+    }
     files.insert(written.clone(), source);
     Ok(())
 }
 
-fn omitted_keys(rest: &Table, settings: &Settings) -> Vec<String> {
-    let keys = rest.iter().flat_map(|(section, value)| match value {
-        Value::Table(table) => table.keys().map(|key| format!("{section}.{key}")).collect(),
-        _ => vec![format!("[[{section}]]")],
-    });
-    let cluster_secret = settings.cluster.secret.as_ref().and_then(|secret| parse_reference(secret.reveal()));
+/// Removes [`LOCAL_KEYS`], and returns those that the new nodes have no equivalent of.
+fn remove_local_keys(table: &mut Table, settings: &Settings) -> Vec<String> {
+    let mut removed = Vec::new();
+    for (section, value) in table.iter_mut() {
+        let Some(values) = value.as_table_mut() else { continue };
+        values.retain(|name, _| {
+            let key = format!("{section}.{name}");
+            let is_local = LOCAL_KEYS.contains(&section.as_str()) || LOCAL_KEYS.contains(&key.as_str());
+            removed.extend(is_local.then_some(key));
+            !is_local
+        });
+    }
+    table.retain(|_, value| value.as_table().is_none_or(|values| !values.is_empty()));
+    table.retain(|_, value| value.as_array().is_none_or(|entries| !entries.is_empty()));
     let bind = settings.http.bind.ip();
-    let is_replaced = |key: &String| {
-        OWN_KEYS.contains(&key.as_str())
-            || (key == "http.bind" && (bind.is_loopback() || bind.is_unspecified()))
-            || cluster_secret.is_some_and(|name| key.strip_prefix("secrets.") == Some(name))
-            || (key == "plugins.directory" && settings.plugins.directory == Some("plugins".into()))
+    let is_replaced = |key: &str| {
+        OWN_KEYS.contains(&key) || (key == "http.bind" && (bind.is_loopback() || bind.is_unspecified()))
     };
-    keys.filter(|key| !is_replaced(key)).collect()
+    removed.retain(|key| !is_replaced(key));
+    removed
 }
 
 #[cfg(test)]
@@ -144,11 +217,15 @@ mod tests {
     }
 
     #[test]
-    fn sections_keep_their_meaning_and_the_other_keys_are_named() {
+    fn sections_keep_their_meaning_and_the_local_keys_are_named() {
         let text = r#"
-            http = { bind = "0.0.0.0:1", proxies = ["loopback"] }
-            hook = [{ plugin = "webhook" }]
-            config.syntax = "refuse"
+            node.id = 7
+            cluster = { name = "Production", secret = "secret:members", bind = "0.0.0.0:2" }
+            http = { bind = "0.0.0.0:1", proxies = ["private"] }
+            grpc.tls = { enabled = true, certificate = "/pki/server.pem", key = "/keys/server.key" }
+            hook = [{ plugin = "webhook", settings = { url = "secret:hook" } }]
+            site = [{ name = "east", urls = ["https://e"], tls-ca = "/pki/ca.pem", namespace = "a", service = "*" }]
+            config.approval = [{ namespace = "prod", approvers = "owners" }]
             config.encryption = { keys = "secret:new key, ${secret.old}, literal", match = ["prod:*:*"] }
             [access]
             clients = "open"
@@ -163,19 +240,21 @@ mod tests {
             "new key" = { file = "/keys/new.key" }
             old = "a literal"
             ldap = { env = "LDAP" }
-            probe = { file = "probe.token" }
+            hook = { env = "HOOK" }
+            members = { file = "/keys/members" }
         "#;
-        let Takeover { sections, secrets, files, omitted, .. } = take_over(text).unwrap();
+        let Takeover { sections, secrets, files, omitted, has_tls, .. } = take_over(text).unwrap();
+        let sections: String = sections.into_values().collect();
         let new = Settings::parse("new", &format!("{sections}\n[secrets]\n{secrets}"), []).unwrap();
         let mut old = Settings::parse("old", &text.replace("/pki/", "").replace("/keys/", ""), []).unwrap();
-        old.secrets.remove("probe");
-        assert_eq!(
-            (new.access, new.config.encryption, new.secrets),
-            (old.access, old.config.encryption, old.secrets)
-        );
-        let expected = [("ca.pem".into(), "/pki/ca.pem".into()), ("new.key".into(), "/keys/new.key".into())];
-        assert_eq!(files, expected.into());
-        assert_eq!(omitted, ["config.syntax", "[[hook]]", "http.proxies", "secrets.probe"]);
+        old.secrets.remove("members");
+        assert_eq!((new.access, new.config, new.secrets), (old.access, old.config, old.secrets));
+        assert_eq!((new.grpc.tls, new.hooks, new.sites), (old.grpc.tls, old.hooks, old.sites));
+        assert_eq!((new.http.proxies, new.cluster.secret), (old.http.proxies, None));
+        assert_eq!(Vec::from_iter(files.keys()), ["ca.pem", "new.key", "server.key", "server.pem"]);
+        assert_eq!(files["server.key"], Path::new("/keys/server.key"));
+        assert!(has_tls);
+        assert_eq!(omitted, ["cluster.bind", "node.id"]);
     }
 
     #[test]
@@ -184,13 +263,16 @@ mod tests {
         for (text, expected) in [
             (String::new(), "does not set access.clients"),
             (format!("{keys}secrets.a = 'a'"), "the secret \"b\" is not in"),
-            (
-                format!("{keys}secrets = {{ a.file = '/a/key', b.file = '/b/key' }}"),
-                "/b/key needs a file name",
-            ),
+            (format!("{keys}secrets = {{ a = 'a', b = 'b', cluster = 'c' }}"), "rename the existing secret"),
         ] {
             let error = take_over(&text).err().unwrap().to_string();
             assert!(error.contains(expected), "{error}");
         }
+        let same_names =
+            take_over(&format!("{keys}secrets = {{ a.file = '/a/key', b.file = '/b/key' }}")).unwrap();
+        assert_eq!(
+            same_names.files,
+            [("key".into(), "/a/key".into()), ("2-key".into(), "/b/key".into())].into()
+        );
     }
 }

@@ -231,6 +231,7 @@ fn init_beyond_loopback_protects_secrets_also_after_a_restore() {
         DEADLINE,
     );
     assert_protected();
+    let login = http.post("/nacos/v1/auth/login?username=app&password=a-long-password").json();
     node.terminate();
     node.wait(DEADLINE);
     let backup = format!("{root}/backup");
@@ -248,10 +249,38 @@ fn init_beyond_loopback_protects_secrets_also_after_a_restore() {
     assert!(!Path::new(&other).with_file_name("data").join("muster.redb").exists());
     let (second, _) = init("second", &["--from", &first]);
     std::fs::remove_file(key).expect("removed");
-    assert_outcome(&[], &["restore", &backup, "--config", &second], 0, "Restored");
+    let [saved, new] = [&first, &second].map(|file| Path::new(file).with_file_name("cluster.secret"));
+    std::fs::copy(saved, new).expect("copied");
+    assert_outcome(&[], &["restore", &backup, "--config", &second, "--keep-logins"], 0, "stay logged in");
     let _node = start(&second);
     wait_for_success(&client, &["status"]);
     assert_protected();
+    let token = login["accessToken"].as_str().expect("a token");
+    http.get(format!("{CONFIG}&accessToken={token}")).is(200, "Plain-Text");
+}
+
+#[test]
+fn node_with_logins_and_no_cluster_secret_says_what_a_restore_loses() {
+    const WARNING: &str = "ends all logins";
+    let (_root, root) = directory();
+    let bind = format!("127.0.0.1:{}", free_port());
+    let server = format!("http://{bind}");
+    let backup = format!("{root}/backup");
+    for (clients, secret, warns) in
+        [("login", None, true), ("open", None, false), ("login", Some("a-random-value-0123456789"), false)]
+    {
+        let mut settings =
+            vec![("HOME", root.as_str()), ("MUSTER_HTTP__BIND", &bind), ("MUSTER_ACCESS__CLIENTS", clients)];
+        settings.extend(secret.map(|secret| ("MUSTER_CLUSTER__SECRET", secret)));
+        let mut node = serve(&settings);
+        for command in [&["status", "--wait"][..], &["backup", "--out", &backup]] {
+            let (code, output) = outcome(&[("MUSTER_SERVER", &server)], command);
+            let says = [WARNING, "`secret = \"VALUE\"`"].map(|text| output.contains(text));
+            assert_eq!((code, says), (Some(0), [warns; 2]), "{clients} {command:?}: {output}");
+        }
+        node.terminate();
+        node.wait(DEADLINE);
+    }
 }
 
 #[test]

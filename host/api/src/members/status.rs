@@ -124,6 +124,9 @@ types! {
         pub registry: Option<RegistryCounts>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub access: Option<AccessStatus>,
+        /// Whether its backups lack the key of the logins, because it has no usable `cluster.secret`.
+        #[serde(skip_serializing_if = "is_default")]
+        pub backups_lack_logins: bool,
         /// Older releases do not report it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub admission: Option<AdmissionStatus>,

@@ -20,6 +20,8 @@ use std::path::{Path, PathBuf};
 const REFERENCE: &str = include_str!("../../../server/reference.toml");
 const SETTINGS_FILE: &str = "muster.toml";
 const PLUGIN_DIRECTORY: &str = "plugins";
+/// The sections in which the keys that are taken over follow those of the new node.
+const SHARED_SECTIONS: [&str; 3] = ["http", "plugins", "cluster"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct InitArgs {
@@ -32,7 +34,8 @@ pub(crate) struct InitArgs {
     /// Address at which the others reach a member. Repeat it for each member, or separate them with commas
     #[arg(long = "member", value_name = "HOST[:PORT]", value_delimiter = ',', value_parser = Member::parse)]
     members: Vec<Member>,
-    /// Settings file of an existing node: take over its access and encryption settings, with their secrets
+    /// Settings file of an existing node: take over its access, encryption, TLS and rules, with their
+    /// secrets, files and plugins
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     /// Print every setting with its default and description, and write nothing
@@ -116,19 +119,15 @@ impl InitArgs {
         let port = self.bind.port();
         port.checked_add(GRPC_OFFSET)
             .ok_or_else(|| Failure::usage(format!("port {port} leaves no room for gRPC, 1000 above it")))?;
-        let files = node_files(settings(self.bind, None, protection), &[], protection)?;
+        let files = node_files(settings(self.bind, None, protection), &[cluster_secret()], protection)?;
         Ok(NewNode { directory: self.directory.clone(), bind: self.bind, files })
     }
 
     fn cluster(&self, protection: &Protection) -> Result<Vec<NewNode>, Failure> {
         member::validate(&self.members)?;
-        let secret = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
         let list: String = self.members.iter().map(|member| format!("{member}\n")).collect();
         let list = format!("# The members. Keep this list the same on all of them.\n{list}");
-        let shared = [
-            NewFile::new("cluster.conf", list, DEFAULT_MODE),
-            NewFile::new("cluster.secret", format!("{secret}\n"), PRIVATE),
-        ];
+        let shared = [NewFile::new("cluster.conf", list, DEFAULT_MODE), cluster_secret()];
         let node = |member: &Member| {
             let bind = member.bind();
             let files = node_files(settings(bind, Some(member), protection), &shared, protection)?;
@@ -136,6 +135,11 @@ impl InitArgs {
         };
         self.members.iter().map(node).collect()
     }
+}
+
+fn cluster_secret() -> NewFile {
+    let secret = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
+    NewFile::new("cluster.secret", format!("{secret}\n"), PRIVATE)
 }
 
 /// Returns all files of a node. Fails if the settings that were taken over do not fit the new ones.
@@ -161,27 +165,21 @@ fn node_files(
 
 fn settings(bind: SocketAddr, member: Option<&Member>, protection: &Protection) -> String {
     let mut address = String::new();
-    let mut cluster = "";
-    let mut secrets = protection.secrets.clone();
+    let mut lookup = "";
     if let Some(Member { host, .. }) = member {
         address = format!(
             "# The address at which clients and other members reach this node.\naddress = \"{host}\"\n"
         );
-        cluster = r#"
-[lookup]
+        lookup = r#"[lookup]
 # Reads the members from cluster.conf, next to this file. Changes apply without a restart.
 type = "file"
 
-[cluster]
-# Authenticates and encrypts the traffic between members, on the HTTP port plus 1001.
-secret = "secret:cluster"
 "#;
-        secrets += "cluster = { file = \"cluster.secret\" }\n";
     }
-    if !secrets.is_empty() {
-        secrets.insert_str(0, "\n[secrets]\n");
-    }
-    let sections = &protection.sections;
+    let [http, plugins, cluster] = SHARED_SECTIONS.map(|name| protection.continuation(name));
+    let others = protection.sections.iter().filter(|(name, _)| !SHARED_SECTIONS.contains(&name.as_str()));
+    let others: String = others.map(|(_, text)| format!("\n{text}")).collect();
+    let secrets = &protection.secrets;
     format!(
         r#"# Settings of a Muster node. Relative paths start at this file's directory.
 # `muster init --reference` lists every setting, and `muster check-config FILE` validates a file.
@@ -194,12 +192,19 @@ data-dir = "data"
 # Serves the HTTP APIs and the console; gRPC uses this port plus 1000.
 # 127.0.0.1 accepts only this machine, 0.0.0.0 all.
 bind = "{bind}"
-
+{http}
 [plugins]
 # Copy a plugin's NAME.wasm here. The node loads it without a restart.
 directory = "{PLUGIN_DIRECTORY}"
-
-{sections}{cluster}{secrets}"#
+{plugins}
+{lookup}[cluster]
+# Authenticates and encrypts the traffic between members, on the HTTP port plus 1001. It also
+# protects the logins in a backup, so a single node needs it for `muster restore --keep-logins`.
+secret = "secret:cluster"
+{cluster}
+[secrets]
+cluster = {{ file = "cluster.secret" }}
+{secrets}{others}"#
     )
 }
 

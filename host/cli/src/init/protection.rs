@@ -1,12 +1,13 @@
-//! The access and encryption settings of new nodes.
+//! The access and encryption settings of new nodes, and whatever else they take over.
 
-use super::NewFile;
+use super::{NewFile, PLUGIN_DIRECTORY};
 use crate::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use muster_base::atomic_file::{DEFAULT_MODE, PRIVATE};
 use muster_config::EncryptionKey;
 use muster_settings::Takeover;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -29,8 +30,8 @@ keys = ["secret:config-key"]
 
 /// What all new nodes have in common.
 pub(super) struct Protection {
-    /// `[access]` and `[config.encryption]`.
-    pub(super) sections: String,
+    /// The TOML of each section, by its name.
+    pub(super) sections: BTreeMap<String, String>,
     /// Their lines in `[secrets]`.
     pub(super) secrets: String,
     /// The files that those name.
@@ -44,12 +45,12 @@ pub(super) enum Origin {
     /// Logins are required, and there is a new key with this fingerprint.
     Generated { fingerprint: String },
     /// The settings are those of an existing node.
-    TakenOver { data_dir: PathBuf, omitted: Vec<String> },
+    TakenOver { data_dir: PathBuf, omitted: Vec<String>, has_tls: bool, has_contacts: bool },
 }
 
 impl Protection {
     pub(super) fn loopback() -> Self {
-        let sections = format!("{ACCESS}{UNCHOSEN}");
+        let sections = [("access".into(), format!("{ACCESS}{UNCHOSEN}"))].into();
         Self { sections, secrets: String::new(), files: Vec::new(), origin: Origin::Loopback }
     }
 
@@ -57,7 +58,7 @@ impl Protection {
         let key = STANDARD.encode(rand::random::<[u8; 32]>());
         let fingerprint = EncryptionKey::parse(&key).map_err(Failure::failed)?.fingerprint().to_owned();
         Ok(Self {
-            sections: format!("{ACCESS}{LOGIN_AND_ENCRYPTION}"),
+            sections: [("access".into(), format!("{ACCESS}{LOGIN_AND_ENCRYPTION}"))].into(),
             secrets: format!("config-key = {{ file = \"{KEY_FILE}\" }}\n"),
             files: vec![NewFile::new(KEY_FILE, format!("{key}\n"), PRIVATE)],
             origin: Origin::Generated { fingerprint },
@@ -66,15 +67,28 @@ impl Protection {
 
     /// Adds neither logins nor a key, because the node's applications may be prepared for neither.
     pub(super) fn taken_over(file: &Path) -> Result<Self, Failure> {
-        let Takeover { sections, secrets, files, omitted, data_dir } =
+        let Takeover { sections, secrets, mut files, omitted, data_dir, plugin_dir, has_tls } =
             Takeover::read(file).map_err(Failure::usage)?;
+        // A copy of the settings may lack an empty directory beside them, but not one in another place.
+        let is_omitted = |directory: &PathBuf| !directory.exists() && directory.parent() == file.parent();
+        if let Some(directory) = plugin_dir.filter(|directory| !is_omitted(directory)) {
+            files.extend(plugin_files(&directory).map_err(Failure::file("read", &directory))?);
+        }
         let copy = |(name, source): (&String, &PathBuf)| {
             fs::read(source)
                 .map(|content| NewFile::new(name, content, PRIVATE))
                 .map_err(Failure::file("read", source))
         };
         let files = files.iter().map(copy).collect::<Result<_, _>>()?;
-        Ok(Self { sections, secrets, files, origin: Origin::TakenOver { data_dir, omitted } })
+        let has_contacts = sections.contains_key("hook") || sections.contains_key("site");
+        let origin = Origin::TakenOver { data_dir, omitted, has_tls, has_contacts };
+        Ok(Self { sections, secrets, files, origin })
+    }
+
+    /// Returns the rest of a section whose header the new settings file has already.
+    pub(super) fn continuation(&self, name: &str) -> &str {
+        let text = self.sections.get(name).map_or("", String::as_str);
+        text.strip_prefix(&format!("[{name}]\n")).unwrap_or(text)
     }
 
     /// Returns the mode of the settings file. Those of an existing node may contain literal secrets.
@@ -84,4 +98,16 @@ impl Protection {
             Origin::TakenOver { .. } => PRIVATE,
         }
     }
+}
+
+/// Returns the files of a plugin directory, by their path in a new node's directory.
+fn plugin_files(directory: &Path) -> std::io::Result<BTreeMap<String, PathBuf>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.path().is_file() {
+            files.insert(format!("{PLUGIN_DIRECTORY}/{}", entry.file_name().display()), entry.path());
+        }
+    }
+    Ok(files)
 }

@@ -29,13 +29,27 @@ pub(super) fn describe(nodes: &[NewNode], origin: &Origin) -> String {
             administrator(first, nodes),
             APPLICATION_ACCOUNT.to_owned(),
         ]),
-        Origin::TakenOver { data_dir, omitted } => {
-            steps.push("The access and encryption settings are those of the existing node.".to_owned());
+        Origin::TakenOver { data_dir, omitted, has_tls, has_contacts } => {
+            steps.push(
+                "The settings are those of the existing node. Its secrets, certificates and plugins were \
+                 copied, so whatever renews one must now write the copy. Only cluster.secret is new; for \
+                 `muster restore --keep-logins`, replace it with the existing one."
+                    .to_owned(),
+            );
             if !omitted.is_empty() {
                 steps.push(format!(
-                    "Its other settings were not taken over. Copy those that you need into each \
-                     {SETTINGS_FILE}: {}",
+                    "These describe its machine or its members, and were not taken over. Set those that you \
+                     need in each {SETTINGS_FILE}: {}",
                     omitted.join(", ")
+                ));
+            }
+            if *has_tls {
+                steps.push("If the certificate does not name the new addresses, replace it.".to_owned());
+            }
+            if *has_contacts {
+                steps.push(format!(
+                    "The new nodes contact the same hooks and sites. For a test cluster, delete [[hook]] and \
+                     [[site]] from each {SETTINGS_FILE}."
                 ));
             }
             steps.push(format!(
@@ -70,11 +84,18 @@ fn start(first: &NewNode, nodes: &[NewNode]) -> String {
          their port plus 1001, and start them:"
     };
     // `install` keeps what it replaces, which may be the only copy of another node's key.
-    let names: Vec<_> = first.files.iter().map(|file| shell::quote(&file.name)).collect();
+    let (plugins, others): (Vec<_>, Vec<_>) = first.files.iter().partition(|file| file.name.contains('/'));
+    let names: Vec<_> = others.iter().map(|file| shell::quote(&file.name)).collect();
+    let plugins = if plugins.is_empty() {
+        ""
+    } else {
+        "sudo install -g muster -m 640 -D -t /etc/muster/plugins plugins/*\n  "
+    };
     format!(
         "{start}{commands}\n\
          To use the package's service instead, run this in the node's directory:\n  \
          sudo install --backup=numbered -g muster -m 640 {} /etc/muster/\n  \
+         {plugins}\
          sudo sed -i 's,^data-dir = .*,data-dir = \"/var/lib/muster\",' /etc/muster/{SETTINGS_FILE}\n  \
          sudo systemctl enable muster\n  \
          sudo systemctl restart muster",

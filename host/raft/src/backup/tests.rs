@@ -61,6 +61,7 @@ fn backup_round_trips() {
             rows: u64::from(count) + 1,
             bytes: bytes.len() as u64,
             keys: [].into(),
+            files: ["a.wasm".into()].into(),
         };
         for batch in [1, 100, 1 << 20] {
             assert_eq!(verify_streamed(&bytes, batch).unwrap(), expected);

@@ -1,6 +1,6 @@
 //! Verifies the integrity of a backup line by line, without decoding rows.
 
-use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEADER, HeaderLine, RunningDigest};
+use super::{BackupHeader, CHECK, END, FAILED, FILE, FORMAT, HEADER, HeaderLine, RunningDigest};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::io;
@@ -101,6 +101,8 @@ pub(super) struct LineVerifier {
     pub(super) header: Option<BackupHeader>,
     /// Fingerprints of the keys that the secrets need.
     pub(super) keys: BTreeSet<String>,
+    /// Names of the files.
+    files: BTreeSet<String>,
 }
 
 impl LineVerifier {
@@ -140,6 +142,10 @@ impl LineVerifier {
             }
             LineKind::Frame
         } else {
+            if let Some(rest) = line.strip_prefix(FILE).and_then(|rest| rest.strip_prefix(br#""name":""#)) {
+                let name = rest.iter().take_while(|byte| **byte != b'"');
+                self.files.insert(name.map(|byte| char::from(*byte)).collect());
+            }
             LineKind::Content
         };
         self.digest.add(line);
@@ -213,6 +219,8 @@ pub struct VerifiedBackup {
     pub bytes: u64,
     /// Fingerprints of the keys that its secrets need.
     pub keys: BTreeSet<String>,
+    /// Names of its files.
+    pub files: BTreeSet<String>,
 }
 
 impl BackupVerifier {
@@ -252,7 +260,7 @@ impl BackupVerifier {
         let header = verifier
             .header
             .ok_or_else(|| ReadError::Line { line: 1, reason: "missing backup header".into() })?;
-        Ok(VerifiedBackup { header, rows, bytes, keys: verifier.keys })
+        Ok(VerifiedBackup { header, rows, bytes, keys: verifier.keys, files: verifier.files })
     }
 }
 

@@ -272,6 +272,7 @@ impl OpenedNode {
             grpc: registry.services.grpc.clone(),
             configs: configs.clone(),
             data_file: data_dir.file(DATA_FILE),
+            has_backup_secret: super::setup::backup_secret(context.settings, &context.secrets).is_some(),
             sites,
             limits: super::setup::param_limits(context.settings),
             naming: registry.naming.clone(),

@@ -190,13 +190,7 @@ pub fn identity_providers(settings: &Settings, secrets: &SecretStore) -> Result<
 pub(super) fn backup_secret(settings: &Settings, secrets: &SecretStore) -> Option<Secret> {
     let secret = secrets.resolve_reference(settings.cluster.secret.as_ref()?).ok();
     // Only a standalone node starts with an unusable secret.
-    let secret = secret.filter(|secret| Psk::new(secret, None).is_ok());
-    if secret.is_none() {
-        tracing::warn!(
-            "cluster.secret is weak or undefined, so `muster restore --keep-logins` will refuse backups"
-        );
-    }
-    secret
+    secret.filter(|secret| Psk::new(secret, None).is_ok())
 }
 
 /// Capabilities announced to clients. An SDK names a missing feature in its error only if the feature is

@@ -3,6 +3,8 @@
 mod tls;
 
 use super::problem::{self, Impact, Problem, ProblemText};
+use muster_access::key_backup;
+use muster_api::access::ClientAccess;
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegistration};
 use muster_api::migration::MigrationSummary;
 use muster_base::date::format_utc;
@@ -24,6 +26,7 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
             selected.flat_map(coded_findings).collect::<Vec<_>>()
         });
     notices.splice(..0, silent_source(&members).into_iter().chain(tls::warnings(&members)));
+    notices.splice(..0, members.iter().filter_map(lost_logins));
     notices.extend(members.iter().filter_map(slow_disk));
     notices.extend(ignored_deregistrations(&members));
     let well = findings.is_empty();
@@ -54,6 +57,15 @@ fn silent_source(members: &[MemberReport]) -> Option<CodedFinding> {
         ),
         advice: "start Nacos and the link, or move their providers to Muster; see `muster migration status`"
             .into(),
+    })
+}
+
+fn lost_logins(member: &MemberReport) -> Option<CodedFinding> {
+    let status = member.read_status().ok()??;
+    (status.backups_lack_logins && status.access?.clients == ClientAccess::Login).then(|| CodedFinding {
+        code: "backup-without-logins".into(),
+        what: format!("{} has no usable cluster.secret, so {}", member.member, key_backup::LOSS),
+        advice: key_backup::REMEDY.into(),
     })
 }
 
