@@ -72,11 +72,16 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     drop(lock);
     print_line(&as_text(&data_dir, &restored, &progress));
     warn_of_disabled(&restored.disabled);
+    for drain in restored.host_drains.iter().take(MAX_NAMED_INSTANCES) {
+        let undo = shell::end_host_drain(drain);
+        warn(format!(
+            "{drain} was drained at the backup, and gets no calls; to undo, once the node runs: {undo}"
+        ));
+    }
     Ok(exit::OK)
 }
 
-/// Names the instances that the backup disables. A drain that has ended since would hide the next process at
-/// its address, which may be the last of its service.
+/// Names the instances that the backup disables. One that was enabled since may be the last of its service.
 fn warn_of_disabled(instances: &[(ServiceKey, String)]) {
     if let count @ 1.. = instances.len() {
         warn(format!("instances that were disabled or drained at the backup get no calls; it has {count}"));

@@ -13,9 +13,10 @@ use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, put_meta};
 use crate::storage::rows::encoded;
 use crate::types::{LeaderId, LogId, Vote};
-use muster_core::ServiceKey;
+use muster_core::host_drain::HostDrain;
 use muster_core::persist::{Row, RowChange, RowKey, StoredRecord};
 use muster_core::primary::PrimaryRecord;
+use muster_core::{Overlay, ServiceKey};
 use redb::{Durability, WriteTransaction};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -46,6 +47,8 @@ pub struct RestoreSummary {
     pub keys: BTreeSet<String>,
     /// The instances that an operator had disabled, each with its `ip:port:cluster`.
     pub disabled: Vec<(ServiceKey, String)>,
+    /// The hosts that were drained until an undo.
+    pub host_drains: Vec<HostDrain>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -169,7 +172,7 @@ fn build(
     let generate_id = || rand::random_range(INITIAL_LOG_ID.0 + 1..MAX_GENERATED_NODE_ID);
     let (db, node) = Db::open(path, Some(node.unwrap_or_else(generate_id)))?;
     let mut rows = 0;
-    let mut disabled = Vec::new();
+    let mut overlays = RestoredOverlays::default();
     let mut batch = RowBatch::default();
     while let Some(item) = backup.next() {
         match item? {
@@ -177,12 +180,9 @@ fn build(
                 if let Some(Row::Primary(record)) = &mut row.row {
                     **record = StoredRecord::V2(PrimaryRecord::from((**record).clone()).restored());
                 }
-                batch.push(backup.line(), &row)?;
                 rows += 1;
-                if let (RowKey::Overlay(service, id), Some(Row::Overlay(overlay))) = (row.key, row.row)
-                    && overlay.effective_enabled() == Some(false)
-                {
-                    disabled.push((service, id));
+                if let Some(row) = overlays.pass(backup.line(), row) {
+                    batch.push(backup.line(), &row)?;
                 }
             }
             BackupItem::File(chunk) => {
@@ -197,6 +197,9 @@ fn build(
     }
     let line = backup.line();
     observer.check_keys(backup.keys())?;
+    for (line, row) in overlays.take_drained() {
+        batch.push(line, &row)?;
+    }
     for row in observer.additional_rows()? {
         batch.push(line, &row)?;
     }
@@ -206,7 +209,60 @@ fn build(
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
     let header = backup.header().cloned();
-    Ok(RestoreSummary { node, group, rows, header, keys: backup.keys().clone(), disabled })
+    Ok(RestoreSummary {
+        node,
+        group,
+        rows,
+        header,
+        keys: backup.keys().clone(),
+        disabled: overlays.disabled,
+        host_drains: overlays.host_drains,
+    })
+}
+
+/// Drops the drains of ephemeral instances. Each belongs to a process that may have ended since the backup,
+/// and would hide the next process at its address.
+#[derive(Default)]
+struct RestoredOverlays {
+    persistent: BTreeSet<ServiceKey>,
+    /// The overlays with a drain, each with its line. They wait until all instances are read.
+    drained: Vec<(u64, ServiceKey, String, Overlay)>,
+    disabled: Vec<(ServiceKey, String)>,
+    host_drains: Vec<HostDrain>,
+}
+
+impl RestoredOverlays {
+    /// Returns the row, unless it has to wait for [`Self::take_drained`].
+    fn pass(&mut self, line: u64, row: RowChange) -> Option<RowChange> {
+        match (&row.key, &row.row) {
+            (_, Some(Row::HostDrain(drain))) => self.host_drains.push(HostDrain::clone(drain)),
+            (RowKey::Instance(service, _), _) => drop(self.persistent.insert(service.clone())),
+            (RowKey::Overlay(service, id), Some(Row::Overlay(overlay))) if overlay.drain.is_some() => {
+                self.drained.push((line, service.clone(), id.clone(), overlay.clone()));
+                return None;
+            }
+            (RowKey::Overlay(service, id), Some(Row::Overlay(overlay))) if overlay.enabled == Some(false) => {
+                self.disabled.push((service.clone(), id.clone()));
+            }
+            _ => {}
+        }
+        Some(row)
+    }
+
+    fn take_drained(&mut self) -> Vec<(u64, RowChange)> {
+        let mut rows = Vec::new();
+        for (line, service, id, mut overlay) in std::mem::take(&mut self.drained) {
+            overlay.drain.take_if(|_| !self.persistent.contains(&service));
+            if overlay.effective_enabled() == Some(false) {
+                self.disabled.push((service.clone(), id.clone()));
+            }
+            if overlay != Overlay::default() {
+                let key = RowKey::Overlay(service, id);
+                rows.push((line, RowChange { key, row: Some(Row::Overlay(overlay)) }));
+            }
+        }
+        rows
+    }
 }
 
 /// Rows for one transaction.

@@ -2,8 +2,13 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
 use crate::files::{damaged_copies, populated_file, snapshot_of};
-use crate::support::{Node, model, one_of_each, options, register};
-use muster_raft::offline::{DataFileProblemKind, Examination, RecoverError, examine, export, recover};
+use crate::support::{NoFiles, Node, model, one_of_each, options, register, service};
+use muster_core::persist::{Command, Row};
+use muster_core::{Millis, Overlay};
+use muster_raft::backup::BackupReader;
+use muster_raft::offline::{
+    DataFileProblemKind, Examination, RecoverError, examine, export, recover, restore,
+};
 use muster_raft::{OpenError, RaftOptions};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use serde_json::Value;
@@ -124,6 +129,36 @@ async fn export_has_one_line_per_row() {
     assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 18);
     // The token signing key.
     assert!(!text.contains("drawn"));
+}
+
+#[tokio::test]
+async fn restore_drops_only_the_drains_of_ephemeral_instances() {
+    let directory = tempfile::tempdir().unwrap();
+    let [path, restored] = ["old.redb", "new.redb"].map(|name| directory.path().join(name));
+    let id = || "127.0.0.1:80:DEFAULT".to_owned();
+    let weighted = Overlay { weight: Some(2.0), ..Overlay::default() };
+    let node = Node::open(options(&path)).await;
+    let overlay = Some(weighted.clone());
+    let mut commands = vec![
+        register("persistent", "127.0.0.1", 80),
+        Command::SetOverlay { service: service("weighted"), metadata_id: id(), overlay },
+    ];
+    let drain = |name| Command::Drain { service: service(name), metadata_id: id(), at: Millis(1) };
+    commands.extend(["ephemeral", "persistent", "weighted"].map(drain));
+    for command in commands {
+        node.store.propose(command).await.unwrap();
+    }
+    node.shutdown().await;
+    let mut lines = Vec::new();
+    export(&path, &mut lines).unwrap();
+
+    let summary = restore(&mut BackupReader::new(&lines[..]), &restored, Some(1), &mut NoFiles).unwrap();
+    assert_eq!(summary.disabled, [(service("persistent"), id())]);
+    let mut node = Node::open(options(&restored)).await;
+    let overlays = node.rows().values().filter(|row| matches!(row, Row::Overlay(_)));
+    let drained = Overlay { drain: Some(Millis(1)), ..Overlay::default() };
+    assert_eq!(Vec::from_iter(overlays.cloned()), [weighted, drained].map(Row::Overlay));
+    node.shutdown().await;
 }
 
 #[tokio::test]
