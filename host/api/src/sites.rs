@@ -149,12 +149,15 @@ types! {
     /// A caller sees those whose whole scope it may read, and those that cover a service that it may read.
     pub struct ListEvacuations {}
 
-    /// Report where the calls of a scope would go in an evacuation. Store nothing.
+    /// Report where the calls of a scope would go in an evacuation, or at its end. Store nothing.
     ///
     /// Needs read access to the whole scope.
     #[serde(deny_unknown_fields)]
     pub struct PlanEvacuation {
         pub scope: EvacuationScope,
+        /// Plan the end of the evacuation that has exactly this scope.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub end: bool,
     }
 
     /// Move the calls of a scope to the other sites, on all members.
@@ -170,9 +173,14 @@ types! {
     }
 
     /// End the evacuation with exactly this scope.
+    ///
+    /// Responds with 409 if calls would return to fewer healthy instances than the copies that they leave.
     #[serde(deny_unknown_fields)]
     pub struct EndEvacuation {
         pub scope: EvacuationScope,
+        /// End it whatever the plan says.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub force: bool,
     }
 
     #[derive(Default)]
@@ -194,7 +202,7 @@ types! {
         pub missing_members: Vec<crate::common::MissingMember>,
     }
 
-    /// A service, or a part of it, that has no copy to go to, or fewer copies than instances.
+    /// A service, or a part of it, whose calls would have nowhere to go, or move to fewer instances.
     pub struct EvacuationGap {
         pub namespace_id: String,
         pub group_name: String,
@@ -205,7 +213,7 @@ types! {
         pub metadata: Option<String>,
         /// The own instances that are in service and healthy.
         pub instances: usize,
-        /// The copies that would get their calls.
+        /// The copies that get their calls in an evacuation.
         pub copies: usize,
     }
 }

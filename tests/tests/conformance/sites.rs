@@ -199,8 +199,23 @@ fn evacuation_moves_the_calls_until_its_undo_and_never_lists_nothing() {
     expect(&east, "site evacuate --service pay --undo", 0, &[]);
     wait_listed(&west, "pay", TIMER_DEADLINE, &[copy]);
 
+    // The end has the same guard.
+    let undo = format!("{evacuate} --undo");
+    expect(&west, &format!("{undo} --dry-run"), 0, &["Would end the evacuation"]);
+    register(&east, "pay", "127.0.1.2", LONG_LIVED);
+    let both = [copy, "127.0.1.2:8080=true"];
+    wait_listed(&west, "pay", TIMER_DEADLINE, &both);
+    expect(&west, &format!("{undo} --dry-run"), 1, &["pay: 1 instance here, 2 there", "--force"]);
+    expect(&west, &undo, 1, &["the evacuation lasts", "has 1 instance here, and 2 elsewhere"]);
+    expect(&west, "instance deregister pay 127.0.2.1:8080", 0, &[]);
+    expect(&west, &undo, 1, &["has 0 instances here, and 2 elsewhere"]);
+    register(&west, "pay", "127.0.2.1", LONG_LIVED);
+    assert_eq!(listed_hosts(&west, "pay"), both);
+
     grpc.clear_received();
-    expect(&west, &format!("{evacuate} --undo"), 0, &["Ended the evacuation"]);
+    expect(&west, &format!("{undo} --force"), 0, &["Ended the evacuation"]);
+    expect(&east, "instance deregister pay 127.0.1.2:8080", 0, &[]);
+    wait_for_copies(&west, "east", 1);
     assert_eq!(listed_hosts(&west, "pay"), [own]);
     grpc.wait_push(TIMER_DEADLINE, "pay", &[own]);
     expect_event(&receiver, "service.fallback-ended", "its calls have returned to this site");

@@ -28,11 +28,11 @@ pub(crate) struct EvacuateArgs {
     /// End the evacuation that has exactly this scope
     #[arg(long)]
     undo: bool,
-    /// Evacuate even if a service has nowhere to go, or fewer instances there
-    #[arg(long, conflicts_with = "undo")]
+    /// Move the calls even if a service has nowhere to go, or fewer instances there
+    #[arg(long)]
     force: bool,
     /// Name such services, and change nothing
-    #[arg(long, conflicts_with = "undo")]
+    #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     server: NodeClient,
@@ -56,11 +56,14 @@ pub(super) async fn run(arguments: &EvacuateArgs) -> Result<(), Failure> {
     let EvacuateArgs { server, force, .. } = arguments;
     let scope = arguments.scope().await?;
     let label = escape::line(&scope.to_string()).into_owned();
-    if arguments.undo {
-        return undo(server, scope, &label).await;
+    if arguments.undo && arguments.dry_run {
+        return preview_undo(arguments, scope, &label).await;
     }
-    let plan = server.call(&PlanEvacuation { scope: scope.clone() }).await?.data;
-    print_gaps(&plan);
+    if arguments.undo {
+        return undo(server, &EndEvacuation { scope, force: *force }, &label).await;
+    }
+    let plan = server.call(&PlanEvacuation { scope: scope.clone(), end: false }).await?.data;
+    print_gaps(&plan, "Not enough working copies:");
     for MissingMember { member, reason, .. } in &plan.missing_members {
         warn(format!("it is not known whether the callers at member {member} would move: {reason}"));
     }
@@ -90,8 +93,21 @@ pub(super) async fn run(arguments: &EvacuateArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn undo(server: &NodeClient, scope: EvacuationScope, label: &str) -> Result<(), Failure> {
-    server.call(&EndEvacuation { scope }).await?;
+async fn preview_undo(arguments: &EvacuateArgs, scope: EvacuationScope, label: &str) -> Result<(), Failure> {
+    let plan = arguments.server.call(&PlanEvacuation { scope, end: true }).await?.data;
+    print_gaps(&plan, "Not enough healthy instances here:");
+    if !plan.gaps.is_empty() && !arguments.force {
+        return Err(Failure::failed(
+            "the calls would return to fewer instances. Start the missing ones, or pass --force",
+        ));
+    }
+    let services = count(plan.services, "service");
+    print_line(&format!("Would end the evacuation of {label}, for {services}."));
+    Ok(())
+}
+
+async fn undo(server: &NodeClient, request: &EndEvacuation, label: &str) -> Result<(), Failure> {
+    server.call(request).await?;
     print_line(&format!("Ended the evacuation of {label}."));
     match server.call(&ListEvacuations {}).await {
         Ok(others) if others.data.is_empty() => {}
@@ -129,7 +145,7 @@ fn outcome(plan: &EvacuationPlan) -> String {
     }
 }
 
-fn print_gaps(plan: &EvacuationPlan) {
+fn print_gaps(plan: &EvacuationPlan, title: &str) {
     let line = |gap: &EvacuationGap| {
         let EvacuationGap { namespace_id, group_name, service_name, instances, copies, .. } = gap;
         let part = match (&gap.cluster_name, gap.metadata.as_deref()) {
@@ -138,7 +154,11 @@ fn print_gaps(plan: &EvacuationPlan) {
             (None, Some(pair)) => format!(", {pair}"),
             (None, None) => String::new(),
         };
-        let there = if *copies == 0 { "nowhere to go".into() } else { format!("only {copies} there") };
+        let there = match copies {
+            0 => "nowhere to go".into(),
+            _ if copies < instances => format!("only {copies} there"),
+            _ => format!("{copies} there"),
+        };
         format!(
             "{namespace_id}/{group_name}/{service_name}{part}: {} here, {there}",
             count(*instances, "instance")
@@ -147,6 +167,6 @@ fn print_gaps(plan: &EvacuationPlan) {
     if !plan.gaps.is_empty() {
         let total = plan.gaps.len() + plan.omitted_gaps;
         let lines: Vec<_> = plan.gaps.iter().map(line).collect();
-        print_first("Not enough working copies:", &lines, total);
+        print_first(title, &lines, total);
     }
 }

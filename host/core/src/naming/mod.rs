@@ -63,7 +63,7 @@ pub use reports::causes::{CauseKind, InstanceCause};
 pub use reports::census::{ClientUsage, SubscribedApplications};
 pub use reports::comparison::{BindingCoverage, CoveredInstance};
 pub use reports::drain::UnfitReplacements;
-pub use reports::evacuation::{EvacuationOutlook, ServicePart, Shortfall};
+pub use reports::evacuation::{CallDirection, EvacuationOutlook, ServicePart, Shortfall};
 pub use reports::primary::{PrimaryStatus, RivalServer, ServerAddress, ServerStatus};
 pub use reports::registrations::{RegisteredService, Registrations};
 pub use reports::summary::{HealthSummary, ServiceStatus};

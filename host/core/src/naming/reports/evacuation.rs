@@ -1,4 +1,4 @@
-//! Predicts the effect of an evacuation on a service.
+//! Predicts the effect of an evacuation, or of its end, on a service.
 
 use crate::listed::Listed;
 use crate::naming::ServiceSnapshot;
@@ -17,7 +17,16 @@ pub enum ServicePart<'a> {
     Metadata(&'a str, &'a str),
 }
 
-/// A part of a service that has no copy to go to, or fewer copies than instances.
+/// Where the calls of a service move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallDirection {
+    /// To the copies, when an evacuation begins.
+    Away,
+    /// To the own instances, when it ends.
+    Back,
+}
+
+/// A part of a service whose calls would have nowhere to go, or move to fewer instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall<'a> {
     /// The part.
@@ -45,9 +54,14 @@ fn parts<'a>(instance: &'a Listed, filter_key: Option<&'a str>) -> impl Iterator
 }
 
 impl ServiceSnapshot {
-    /// Returns the effect of an evacuation, or `None` if no own instance is in service. `filter_key` is the
-    /// metadata key by which the service's push filter selects.
-    pub fn evacuation_outlook<'a>(&'a self, filter_key: Option<&'a str>) -> Option<EvacuationOutlook<'a>> {
+    /// Returns the effect of moving the calls. Returns `None` if there are none to move, and no own
+    /// instance is in service. `filter_key` is the metadata key by which the service's push filter
+    /// selects.
+    pub fn evacuation_outlook<'a>(
+        &'a self,
+        direction: CallDirection,
+        filter_key: Option<&'a str>,
+    ) -> Option<EvacuationOutlook<'a>> {
         let mut all = BTreeMap::new();
         for instance in self.instances.iter().filter(|one| one.is_in_service()) {
             for part in parts(instance, filter_key) {
@@ -56,16 +70,29 @@ impl ServiceSnapshot {
             }
         }
         let list = self.evacuation_list();
+        // If all own instances are stopped, the first one to start would get all calls.
+        if direction == CallDirection::Back && list.is_some_and(|list| !list.instances.is_empty()) {
+            let part = ServicePart::Whole;
+            all.entry(part).or_insert(Shortfall { part, instances: 0, copies: 0 });
+        }
         let copies = list.into_iter().flat_map(|list| &list.instances);
         for part in copies.flat_map(|copy| parts(copy, filter_key)) {
             all.entry(part).and_modify(|counts| counts.copies += 1);
         }
         let whole = all.remove(&ServicePart::Whole)?;
-        let falls_short = |part: &Shortfall<'_>| part.copies < part.instances.max(1);
+        let receivers = |part: &Shortfall<'_>| match direction {
+            CallDirection::Away => part.copies,
+            CallDirection::Back => part.instances,
+        };
+        let falls_short = |part: &Shortfall<'_>| match direction {
+            CallDirection::Away => part.copies < part.instances.max(1),
+            // Without a copy, the calls have never left.
+            CallDirection::Back => part.instances < part.copies,
+        };
         let parts = all.into_values().filter(falls_short);
         let shortfalls = if falls_short(&whole) {
-            // The callers of a part without any copy fare worse than the count says.
-            let stranded = parts.filter(|part| part.copies == 0 && whole.copies > 0);
+            // The callers of a part without any receiver fare worse than the count says.
+            let stranded = parts.filter(|part| receivers(part) == 0 && receivers(&whole) > 0);
             [whole].into_iter().chain(stranded).collect()
         } else {
             parts.collect()

@@ -216,7 +216,8 @@ fn evacuation_names_what_has_nowhere_to_go_or_fewer_instances_there() {
     ] {
         let copies = (101..).zip(there.chars()).map(|(port, cluster)| in_cluster(port, &cluster.to_string()));
         node.copy("east", copies.collect(), false);
-        let outlook = node.published[&web()].evacuation_outlook(None).unwrap();
+        let outlook =
+            node.published[&web()].evacuation_outlook(crate::naming::CallDirection::Away, None).unwrap();
         let found = outlook.shortfalls.iter().map(|one| (one.part, one.instances, one.copies));
         assert_eq!(Vec::from_iter(found), expected, "{there}");
     }

@@ -12,7 +12,7 @@ use muster_api::sites::{
 use muster_cluster::{RequestKind, missing_members};
 use muster_core::ServiceKey;
 use muster_core::access::Action;
-use muster_core::naming::{ServicePart, Shortfall};
+use muster_core::naming::{CallDirection, ServicePart, Shortfall};
 use muster_core::persist::Command;
 use muster_core::sites::{Evacuation, EvacuationScope, MAX_EVACUATIONS};
 use muster_protocols::http::V3;
@@ -60,9 +60,19 @@ fn exists(call: &Call<'_>, scope: &EvacuationScope) -> bool {
     call.app.published().evacuations().iter().any(|evacuation| evacuation.scope.id() == id)
 }
 
-async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Result<EvacuationPlan, ApiError> {
+async fn plan(call: &Call<'_>, request: PlanEvacuation) -> Result<EvacuationPlan, ApiError> {
+    let PlanEvacuation { scope, end } = request;
     authorize(call, Action::Read, &scope)?;
-    survey_scope(call, &scope).await
+    if end { plan_end(call, &scope).await } else { survey_scope(call, &scope).await }
+}
+
+/// Returns this member's plan for the end of an evacuation. All members have the same own instances.
+async fn plan_end(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
+    call.app.naming.read_barrier().await?;
+    if !exists(call, scope) {
+        return Err(ApiError::illegal(format!("no evacuation has exactly {scope}; see `muster site list`")));
+    }
+    survey::offload(call, planner(call.app, scope, CallDirection::Back)).await
 }
 
 /// Returns this member's plan, with the members whose callers could not follow it. Each reads the sites
@@ -70,7 +80,7 @@ async fn plan(call: &Call<'_>, PlanEvacuation { scope }: PlanEvacuation) -> Resu
 async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<EvacuationPlan, ApiError> {
     call.app.lists.ensure_all_current()?;
     let (own, others) = tokio::join!(
-        survey::offload(call, planner(call.app, scope)),
+        survey::offload(call, planner(call.app, scope, CallDirection::Away)),
         call.app.peers.request_all::<usize>(STRANDED, scope)
     );
     let own = own?;
@@ -86,7 +96,7 @@ async fn survey_scope(call: &Call<'_>, scope: &EvacuationScope) -> Result<Evacua
 /// Handles [`STRANDED`].
 pub(crate) async fn respond(app: Arc<NamingApi>, scope: EvacuationScope) -> Option<usize> {
     app.lists.ensure_all_current().ok()?;
-    let plan = tokio::task::spawn_blocking(planner(&app, &scope)).await.ok()?;
+    let plan = tokio::task::spawn_blocking(planner(&app, &scope, CallDirection::Away)).await.ok()?;
     Some(count_stranded(&plan))
 }
 
@@ -95,18 +105,34 @@ fn count_stranded(plan: &EvacuationPlan) -> usize {
 }
 
 /// Returns the function that makes the plan of this member. It may take long.
-fn planner(app: &NamingApi, scope: &EvacuationScope) -> impl FnOnce() -> EvacuationPlan + Send + use<> {
+fn planner(
+    app: &NamingApi,
+    scope: &EvacuationScope,
+    direction: CallDirection,
+) -> impl FnOnce() -> EvacuationPlan + Send + use<> {
     let published = app.naming.published().clone();
     let filters = app.lists.filters().clone();
+    let mut lasting = Vec::new();
+    if direction == CallDirection::Back {
+        let all = published.evacuations();
+        lasting.extend(
+            all.iter().filter(|other| other.scope.id() != scope.id()).map(|other| other.scope.scope()),
+        );
+    }
     let scope = scope.scope();
     move || {
-        let mut services = published.snapshots(|snapshot| scope.covers_service(&snapshot.key));
+        let moves = |key: &ServiceKey| {
+            scope.covers_service(key) && !lasting.iter().any(|other| other.covers_service(key))
+        };
+        let mut services = published.snapshots(|snapshot| moves(&snapshot.key));
         services.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut plan = EvacuationPlan::default();
         let mut sites = BTreeSet::new();
         for service in services {
             let filter_key = filters.selection_key(&service.key);
-            let Some(outlook) = service.evacuation_outlook(filter_key.as_deref()) else { continue };
+            let Some(outlook) = service.evacuation_outlook(direction, filter_key.as_deref()) else {
+                continue;
+            };
             plan.services += 1;
             sites.extend(outlook.sites);
             let room = MAX_LISTED_GAPS - plan.gaps.len();
@@ -139,12 +165,19 @@ fn objection(scope: &EvacuationScope, plan: &EvacuationPlan) -> Option<String> {
     if plan.services == 0 {
         return Some(format!("no service in {scope} has an instance in service here"));
     }
+    let mut named = name_gaps(plan);
+    named.extend(plan.members_without_copies.iter().map(|member| format!("member {member} lacks copies")));
+    (!named.is_empty()).then(|| named.join("; "))
+}
+
+fn name_gaps(plan: &EvacuationPlan) -> Vec<String> {
     let describe = |gap: &EvacuationGap| {
         let service = ServiceKey::new(&gap.namespace_id, &gap.group_name, &gap.service_name);
         let cluster = gap.cluster_name.as_ref().map(|name| format!("the service cluster {name} of "));
         let part = cluster.or_else(|| gap.metadata.as_ref().map(|pair| format!("{pair} of ")));
         let cause = match gap.copies {
             0 => "has nowhere to go".to_owned(),
+            copies if gap.instances == 1 => format!("has 1 instance here, and {copies} elsewhere"),
             copies => format!("has {} instances here, and {copies} elsewhere", gap.instances),
         };
         format!("{}{service} {cause}", part.unwrap_or_default())
@@ -152,8 +185,7 @@ fn objection(scope: &EvacuationScope, plan: &EvacuationPlan) -> Option<String> {
     let mut named: Vec<_> = plan.gaps.iter().take(MAX_NAMED_GAPS).map(describe).collect();
     let further = plan.gaps.len() + plan.omitted_gaps - named.len();
     named.extend((further > 0).then(|| format!("and {further} more")));
-    named.extend(plan.members_without_copies.iter().map(|member| format!("member {member} lacks copies")));
-    (!named.is_empty()).then(|| named.join("; "))
+    named
 }
 
 async fn begin(call: &Call<'_>, Evacuate { scope, force }: Evacuate) -> Result<EvacuationPlan, ApiError> {
@@ -177,11 +209,16 @@ async fn begin(call: &Call<'_>, Evacuate { scope, force }: Evacuate) -> Result<E
     Ok(plan)
 }
 
-async fn end(call: &Call<'_>, EndEvacuation { scope }: EndEvacuation) -> Result<String, ApiError> {
+async fn end(call: &Call<'_>, EndEvacuation { scope, force }: EndEvacuation) -> Result<String, ApiError> {
     authorize(call, Action::Write, &scope)?;
-    call.app.naming.read_barrier().await?;
-    if !exists(call, &scope) {
-        return Err(ApiError::illegal(format!("no evacuation has exactly {scope}; see `muster site list`")));
+    let plan = plan_end(call, &scope).await?;
+    if !force && !plan.gaps.is_empty() {
+        let text = format!(
+            "the evacuation lasts, because the calls would return to fewer instances: {}. Start the missing \
+             ones, or pass --force",
+            name_gaps(&plan).join("; ")
+        );
+        return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
     }
     call.app.naming.propose::<()>(Command::EndEvacuation(Box::new(scope))).await?;
     Ok("ok".into())
