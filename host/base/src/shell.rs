@@ -28,6 +28,13 @@ pub fn end_evacuation(scope: &muster_core::sites::EvacuationScope) -> String {
     words.join(" ")
 }
 
+/// Returns the command that ends the drain of a host.
+pub fn end_host_drain(drain: &muster_core::host_drain::HostDrain) -> String {
+    let is_pattern = drain.namespace.contains('*');
+    let namespace = if is_pattern { String::new() } else { format!(" -n {}", quote(&drain.namespace)) };
+    format!("muster instance drain --undo{namespace} {}", quote(&drain.host))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

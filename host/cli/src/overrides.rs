@@ -20,7 +20,11 @@ pub(crate) fn rows(
 fn describe(overrides: &InstanceOverrides, registered: &InstanceValues) -> Vec<String> {
     let line = |name: &str, value: &str, own: &str| format!("{name} {value} (the client registered {own})");
     let enabled = overrides.enabled.map(|enabled| {
-        let value = if overrides.drained { "no, drained" } else { yes_or_no(enabled) };
+        let value = match overrides {
+            InstanceOverrides { host_drained: true, .. } => "no, its host is drained until --undo",
+            InstanceOverrides { drained: true, .. } => "no, drained",
+            _ => yes_or_no(enabled),
+        };
         line("enabled", value, yes_or_no(registered.enabled))
     });
     let weight =

@@ -266,6 +266,9 @@ test.describe(() => {
     );
     await confirm(page, 'Drain anyway');
     await expect(rows).toHaveText([/Disabled0/, /Disabled1/, /Disabled0/]);
+    await open(page, '');
+    await page.locator('.notice').getByRole('link', { name: ip, exact: true }).click();
+    await expect(page.getByText('This host is drained in all namespaces')).toBeVisible();
     await page.getByRole('button', { name: 'Enable all' }).click();
     await confirm(page, 'Enable 3 instances');
     await expect(rows).toHaveText([/Enabled0/, /Enabled1/, /Disabled by its client/]);

@@ -19,6 +19,7 @@ pub mod facts;
 pub mod fuzzy;
 pub mod hash;
 pub mod health;
+pub mod host_drain;
 pub mod host_rule;
 pub mod ids;
 mod ignored_settings;

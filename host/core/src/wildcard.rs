@@ -24,6 +24,11 @@ impl WildcardPattern {
         self.0.iter().all(String::is_empty)
     }
 
+    /// Returns a text that [`Self::wildcard`] reads as this pattern.
+    pub(crate) fn text(&self) -> String {
+        self.0.join("*")
+    }
+
     /// Returns the text with which every match begins.
     pub fn prefix(&self) -> &str {
         self.0.first().map_or("", String::as_str)

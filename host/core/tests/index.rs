@@ -109,6 +109,7 @@ impl TestNode {
                     | Effect::Lost(..)
                     | Effect::CheckRules(_)
                     | Effect::Evacuations(_)
+                    | Effect::HostDrains(_)
                     | Effect::ReadSites
                     | Effect::Labels(_)
                     | Effect::Send { .. }

@@ -120,7 +120,7 @@ pub(crate) enum EncodeError {
 }
 
 /// The serialized names of the commands that the previous release cannot apply.
-const NEWEST_COMMANDS: &[&str] = &[];
+const NEWEST_COMMANDS: &[&str] = &["DrainHost", "EndHostDrain"];
 
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
@@ -180,6 +180,7 @@ mod tests {
     use muster_core::Millis;
     use muster_core::access::AccessCommand;
     use muster_core::audit::{AuditActor, AuditEntry};
+    use muster_core::host_drain::HostDrain;
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
     use muster_core::persist::AuditedCommand;
@@ -226,6 +227,17 @@ mod tests {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
                 assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_newest_commands_need_an_upgraded_cluster() {
+        let drain = HostDrain { host: "db-1".into(), namespace: "*".into(), since: Millis(1), user: None };
+        for command in [Command::EndHostDrain { id: drain.id() }, Command::DrainHost(Box::new(drain))] {
+            let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
+            for command in [command, Command::Audited(Box::new(audited))] {
+                assert_eq!(EncodedCommand::new(&command).unwrap().level(), MAX_COMMAND_LEVEL);
             }
         }
     }

@@ -162,6 +162,66 @@ fn a_departed_copy_or_another_protocol_is_no_replacement() {
 }
 
 #[test]
+fn a_drain_until_undo_outlasts_restarts_and_covers_new_instances() {
+    let mut node = unchecked(Config::new());
+    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
+    prints(&node, 1, "instance drain 127.0.0.5 --until-undo", "no healthy instance left");
+    prints(&node, 1, "instance drain 127.0.0.9 --until-undo", "or pass --force");
+    prints(&node, 2, "instance drain 127.0.0.5:80 --until-undo", "omit the port");
+    exits(&node, 0, "instance register web 127.0.0.6:80 --ephemeral");
+    prints(&node, 0, "instance drain 127.0.0.5 --until-undo", "host 127.0.0.5 in namespace * lasts until");
+    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    exits(&node, 0, "instance drain 127.0.0.5 --until-undo");
+
+    node.kill();
+    node.start_again();
+    for instance in
+        ["web 127.0.0.5:81 --ephemeral", "web 127.0.0.6:80 --ephemeral", "db 127.0.0.5:90 -n prod"]
+    {
+        exits(&node, 0, &format!("instance register {instance}"));
+    }
+    let all = || [listed(&node, "web"), listed(&node, "db&namespaceId=prod")].concat();
+    assert_eq!(all(), ["127.0.0.6:80"]);
+    prints(&node, 0, "status", "host 127.0.0.5 in namespace * is drained since");
+    prints(&node, 0, "status", "db has no enabled instance");
+    prints(&node, 0, "instance show web 127.0.0.5:81", "its host is drained");
+    for command in ["enable web 127.0.0.5:81", "enable web 127.0.0.5:99", "drain 127.0.0.5:81 --undo"] {
+        prints(&node, 1, &format!("instance {command}"), "`muster instance drain --undo 127.0.0.5`");
+    }
+    prints(&node, 1, "instance drain 127.0.0.5 --undo -n prod", "covers more than the namespace");
+    assert_eq!(all(), ["127.0.0.6:80"]);
+
+    exits(&node, 0, "instance deregister web 127.0.0.5:81");
+    prints(&node, 0, "instance drain 127.0.0.5 --undo", "Enabled 127.0.0.5:90 in db");
+    exits(&node, 0, "instance register web 127.0.0.5:82 --ephemeral");
+    assert!(all().contains(&"127.0.0.5:82".into()) && all().contains(&"127.0.0.5:90".into()), "{:?}", all());
+}
+
+#[test]
+fn a_drain_until_undo_covers_only_the_namespaces_of_its_caller() {
+    let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
+    let admin = UserSession::admin(&node);
+    let dana = admin.create_user("dana", &[("team-*:*:*", "rw")]);
+    let erin = admin.create_user("erin", &[("prod:*:naming/web", "rw")]);
+    muster(&dana, 0, "instance drain 127.0.0.5 --until-undo --force", "in namespace team-* lasts");
+    let state = |namespace: &str| {
+        let path = format!("/nacos/v3/admin/muster/address?ip=127.0.0.5&namespaceId={namespace}");
+        admin.data(&path)["instances"][0]["instance"]["enabled"].clone()
+    };
+    for namespace in ["team-a", "prod"] {
+        muster(&admin, 0, &format!("namespace create {namespace}"), "Created");
+        muster(&admin, 0, &format!("instance register web 127.0.0.5:80 -n {namespace}"), "Registered");
+    }
+    assert_eq!([state("team-a"), state("prod")], [false, true]);
+    muster(&erin, 1, "instance drain 127.0.0.5 --until-undo --force", "all services of namespace prod");
+    assert_eq!(erin.data("/nacos/v3/admin/muster/address/drains"), json!([]));
+
+    muster(&admin, 0, "instance drain 127.0.0.5 --until-undo --force", "in namespace * lasts");
+    muster(&dana, 1, "instance drain 127.0.0.5 --undo", "you may not change all services that it covers");
+    assert_eq!([state("team-a"), state("prod")], [false, false]);
+}
+
+#[test]
 fn a_partial_drain_is_a_failure() {
     let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
     let admin = UserSession::admin(&node);

@@ -119,3 +119,19 @@ fn single_founder_with_the_address_of_another_node_founds_no_group() {
     eventually(DEADLINE, || ensure(copy.log().contains("so it founds no raft group"), || copy.log()));
     assert_eq!(copy.get(CONFIG).status, 503);
 }
+
+#[test]
+#[ignore = "needs the last release, which `tests/run upgrade` builds"]
+fn empty_member_of_the_last_release_is_refused_after_an_upgrade() {
+    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+    let release = std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade");
+    let machines = Machines::listing(&[1, 2]);
+    let members = [1, 2].map(|host| Node::with(machines.settings(host, host)));
+    wait_for_output(&members[0], "status", 0, &[]);
+    // The last release cannot apply this command.
+    wait_for_output(&members[0], "instance drain 127.0.0.9 --until-undo --force", 0, &[]);
+    machines.list(&[1, 2, 3]);
+    let old = Node::with(machines.settings(3, 3).with_program(Some(release.into())));
+    wait_for_output(&members[0], "status", 1, &["which cannot read the cluster's data"]);
+    assert_eq!((old.get(CONFIG).status, voters(&members[0]).len()), (503, 2));
+}

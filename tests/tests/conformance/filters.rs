@@ -49,7 +49,7 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
         plugin_ok(&node, &["bind", "subset", "--service", "bound", "--settings", size, "--on-fault", "last"]);
     let cells = output.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(cells.starts_with("PLUGIN NAMESPACE GROUP SERVICE ON-FAULT TIMEOUT SOURCE SETTINGS"), "{output}");
-    assert!(cells.contains(r#"subset * * bound last 200ms all members {"size":"1"}"#), "{output}");
+    assert!(cells.contains(r#"subset public * bound last 200ms all members {"size":"1"}"#), "{output}");
     assert!(cells.contains(r#"this node's settings {"size":"2"}"#), "{output}");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
     assert_eq!(

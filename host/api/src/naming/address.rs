@@ -1,7 +1,9 @@
 //! The instances at one address.
 
 use super::{InstanceState, ReadConsistency};
+use crate::common::is_default;
 use muster_core::ServiceKey;
+use muster_core::host_drain::HostDrain;
 use muster_core::naming::UnfitReplacements;
 
 types! {
@@ -35,7 +37,25 @@ types! {
         /// Disable instances without a replacement too.
         #[serde(default)]
         pub force: bool,
+        /// Store a rule for the whole host, which also disables the instances that register later. It covers
+        /// the namespaces whose services the caller may all change, and lasts until `/address/undo`. A host
+        /// without instances needs `force`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub until_undo: bool,
     }
+
+    /// End the rules that drain a host. The drains of single instances stay.
+    ///
+    /// Returns 422 if a rule stays that the caller may not change. It is safe to repeat.
+    pub struct EndHostDrain {
+        /// An IP address or a host name.
+        pub ip: String,
+        /// Default: all namespaces.
+        pub namespace_id: Option<String>,
+    }
+
+    /// List the rules that drain a host, in the namespaces that the caller can see.
+    pub struct ListHostDrains {}
 
     /// A service in which an instance at the address has no replacement.
     pub struct DrainRefusal {
@@ -56,6 +76,12 @@ types! {
         /// Always true. Without it, the commands of 0.10.0 take an override of `enabled` for a drain.
         #[serde(default)]
         pub marks_drains: bool,
+        /// The rules that drain the host. Releases before 0.11.0 omit it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub host_drains: Option<Vec<HostDrain>>,
+        /// Why `untilUndo` would be refused, or would leave some of these instances enabled.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub until_undo_obstacle: Option<String>,
     }
 
     pub struct AddressInstance {
@@ -83,6 +109,11 @@ impl AddressInstance {
     /// Returns whether it has the mark of a drain.
     pub fn is_drained(&self) -> bool {
         self.instance.overrides.as_ref().is_some_and(|set| set.drained)
+    }
+
+    /// Returns whether a rule for its host disables it.
+    pub fn is_host_drained(&self) -> bool {
+        self.instance.overrides.as_ref().is_some_and(|set| set.host_drained)
     }
 
     /// Returns whether a drain or another override disables it.

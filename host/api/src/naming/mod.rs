@@ -10,6 +10,7 @@ mod services;
 mod state;
 mod validation;
 
+pub use muster_core::host_drain::HostDrain;
 pub use muster_core::naming::{InstanceOrigin, OriginKind};
 pub use {
     address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*,
@@ -32,6 +33,8 @@ routes! {
     GetServiceState: Get "/v3/admin/muster/service-state", Read Services => Option<ServiceContents>;
     GetAddress: Get "/v3/admin/muster/address", Read Services => AddressInstances;
     DrainAddress: Post "/v3/admin/muster/address/drain", Write Services => String;
+    EndHostDrain: Post "/v3/admin/muster/address/undo", Write Services => String;
+    ListHostDrains: Get "/v3/admin/muster/address/drains", Read Services => Vec<HostDrain>;
     GetNacosService: Get "/v3/admin/ns/service", Read Services => NacosService;
     CreateService: Post "/v3/admin/ns/service", Write Services => String;
     UpdateService: Put "/v3/admin/ns/service", Write Services => String;

@@ -4,9 +4,9 @@ use super::{EffectiveCheck, InstanceOrigin, Pairs, ServiceSelector, pairs};
 use crate::common::{MissingMember, ServiceParams, is_default};
 use muster_core::check_state::CheckState;
 use muster_core::concern::{Concern, ConcernKind};
-use muster_core::instance::{Instance, Overlay};
+use muster_core::instance::Instance;
 use muster_core::listed::{Health, Listed};
-use muster_core::naming::{PrimaryStatus, ServiceSnapshot};
+use muster_core::naming::{OverriddenInstance, PrimaryStatus, ServiceSnapshot};
 
 types! {
     /// Get a service with its checks and all instances.
@@ -122,6 +122,9 @@ types! {
         /// Whether the instance has the mark of a drain.
         #[serde(default, skip_serializing_if = "is_default")]
         pub drained: bool,
+        /// Whether its host is drained until an operator ends that.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub host_drained: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub weight: Option<f64>,
         #[serde(default, skip_serializing_if = "Pairs::is_empty")]
@@ -234,11 +237,12 @@ impl From<&Instance> for InstanceValues {
     }
 }
 
-impl From<&Overlay> for InstanceOverrides {
-    fn from(overlay: &Overlay) -> Self {
+impl From<&OverriddenInstance> for InstanceOverrides {
+    fn from(OverriddenInstance { overrides: overlay, is_host_drained, .. }: &OverriddenInstance) -> Self {
         Self {
-            enabled: overlay.effective_enabled(),
+            enabled: if *is_host_drained { Some(false) } else { overlay.effective_enabled() },
             drained: overlay.drain.is_some(),
+            host_drained: *is_host_drained,
             weight: overlay.weight,
             metadata: pairs(&overlay.metadata),
         }

@@ -6,12 +6,14 @@ use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, origin, print_line};
 use muster_api::codes::{INSTANCE_ERROR, RESOURCE_CONFLICT, RESOURCE_NOT_FOUND};
 use muster_api::naming::{
-    AddressInstance, AddressInstances, DrainAddress, GetAddress, ReadConsistency, describe_refusals,
+    AddressInstance, AddressInstances, DrainAddress, EndHostDrain, GetAddress, ReadConsistency,
+    describe_refusals,
 };
 use muster_api::sites::ListSiteCopies;
 use muster_base::{escape, shell};
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
+use muster_core::host_drain::HostDrain;
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
 use muster_import::migration::ensure_link_copies;
@@ -27,10 +29,15 @@ pub(crate) struct DrainArgs {
     /// Only the services of the namespace with this ID or name [default: all namespaces]
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
+    /// Keep the whole host drained until --undo, also after restarts, and with the instances that
+    /// register later
+    #[arg(long, conflicts_with = "undo")]
+    until_undo: bool,
     /// End the drain; instances that were disabled in another way stay so
     #[arg(long)]
     undo: bool,
-    /// Disable even instances that have no replacement
+    /// Disable even instances that have no replacement; with --until-undo, also drain a host without
+    /// instances
     #[arg(long, conflicts_with = "undo")]
     force: bool,
     /// List the instances, and change nothing
@@ -59,7 +66,11 @@ impl DrainArgs {
     }
 
     fn needs_change(&self, found: &AddressInstance) -> bool {
-        if self.undo { found.is_drained() } else { found.needs_drain() }
+        match (self.undo, self.until_undo) {
+            (true, _) => found.is_drained() || found.is_host_drained(),
+            (false, true) => !found.is_host_drained(),
+            (false, false) => found.needs_drain(),
+        }
     }
 
     const fn is_guarded(&self) -> bool {
@@ -113,19 +124,22 @@ impl DrainArgs {
         before: &AddressInstances,
     ) -> Result<Vec<AddressInstance>, Failure> {
         let GetAddress { ip, port, namespace_id, .. } = request.clone();
-        match self.server.call(&DrainAddress { ip, port, namespace_id, force: self.force }).await {
+        let Self { force, until_undo, .. } = *self;
+        match self.server.call(&DrainAddress { ip, port, namespace_id, force, until_undo }).await {
             Err(failure) if failure.error.has_code(RESOURCE_CONFLICT) => return Err(failure.into()),
             // The report names the instances that are left.
             Err(failure) if failure.error.has_code(INSTANCE_ERROR) => {}
+            // The instances cannot tell whether a rule is stored.
+            Err(failure) if until_undo => return Err(failure.into()),
             Err(failure) => eprint_line(&format!("muster: {}", escape::line(&failure.to_string()))),
             Ok(_) => {}
         }
         let after = self.read_result(request).await?;
-        let wanted = before.instances.iter().filter(|found| found.needs_drain());
+        let wanted = before.instances.iter().filter(|found| self.needs_change(found));
         let wanted: BTreeSet<_> = wanted.map(|found| self.label(found)).collect();
         for found in &after {
             let label = self.label(found);
-            if found.is_disabled_by_operator() && wanted.contains(&label) {
+            if found.is_disabled_by_operator() && !self.needs_change(found) && wanted.contains(&label) {
                 print_line(&format!("Disabled {label}."));
             } else if found.needs_drain() && !found.writable {
                 eprint_line(&format!("muster: {label}: you may not change that service"));
@@ -134,10 +148,35 @@ impl DrainArgs {
         Ok(after)
     }
 
+    /// Fails unless the node can store or end the rules of the host as requested.
+    fn check_rules(&self, host: &AddressInstances) -> Result<(), Failure> {
+        let has_port = self.address.1.is_some();
+        if let Some(drain) = host.host_drains.iter().flatten().next().filter(|_| self.undo && has_port) {
+            let undo = shell::end_host_drain(drain);
+            return Err(Failure::failed(format!("the whole host is drained; to end that, run `{undo}`")));
+        }
+        let obstacle = match &host.host_drains {
+            _ if !self.until_undo => None,
+            None => Some("--until-undo needs 0.11.0 on every member"),
+            Some(_) => host.until_undo_obstacle.as_deref(),
+        };
+        obstacle.map_or(Ok(()), |obstacle| Err(Failure::failed(format!("nothing was disabled: {obstacle}"))))
+    }
+
+    /// Ends the rules of the host.
+    async fn end_rules(&self, request: &GetAddress, rules: &[HostDrain]) -> Result<(), Failure> {
+        if !rules.is_empty() {
+            let GetAddress { ip, namespace_id, .. } = request.clone();
+            self.server.call(&EndHostDrain { ip, namespace_id }).await?;
+        }
+        rules.iter().for_each(|rule| print_line(&escape::line(&format!("Ended the drain of {rule}."))));
+        Ok(())
+    }
+
     /// Ends the drain of one instance at a time.
     /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
     async fn end_drains(&self, host: &AddressInstances) {
-        for found in host.instances.iter().filter(|found| self.needs_change(found)) {
+        for found in host.instances.iter().filter(|found| found.is_drained()) {
             match self
                 .client(found)
                 .send(&Request::remove_overrides(&found.instance, &[OverrideField::Drain]))
@@ -216,6 +255,9 @@ impl DrainArgs {
 
 pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
     let DrainArgs { address: (ip, port), server, .. } = arguments;
+    if arguments.until_undo && port.is_some() {
+        return Err(Failure::usage("--until-undo drains a whole host, so omit the port"));
+    }
     let namespace_id = match &arguments.namespace {
         Some(argument) if arguments.undo => Some(namespaces::resolve_or_assume_id(server, argument).await?),
         Some(argument) => Some(namespaces::resolve(server, argument).await?),
@@ -225,15 +267,23 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
     let request =
         GetAddress { ip: ip.clone(), port: *port, namespace_id, consistency: Some(ReadConsistency::Strong) };
     let before = server.call(&request).await?.data;
-    if before.instances.is_empty() {
+    arguments.check_rules(&before)?;
+    let rules = before.host_drains.as_deref().unwrap_or_default();
+    let needs_no_instance = if arguments.until_undo {
+        arguments.force || !rules.is_empty()
+    } else {
+        arguments.undo && !rules.is_empty()
+    };
+    if before.instances.is_empty() && !needs_no_instance {
         let GetAddress { ip, port, namespace_id, .. } = request;
         let copies = ListSiteCopies { namespace_id, ip: Some(ip), port, ..ListSiteCopies::default() };
         if let Some(refusal) = super::site_copies::refusal(server, &copies).await {
             return Err(refusal);
         }
         let among = if before.complete { "" } else { " in the services that you may read" };
+        let force = if arguments.until_undo { ", or pass --force" } else { "" };
         return Err(Failure::failed(format!(
-            "there is no instance at this address{among}; see `muster instance list SERVICE`"
+            "there is no instance at this address{among}; see `muster instance list SERVICE`{force}"
         )));
     }
     if arguments.dry_run {
@@ -242,15 +292,25 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
             let obstacle = if found.writable { "" } else { ", but you may not change that service" };
             print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));
         }
+        for rule in rules.iter().filter(|_| arguments.undo) {
+            print_line(&escape::line(&format!("Would end the drain of {rule}.")));
+        }
         arguments.check_refusals(&before)?;
         arguments.check_sources(&before.instances)?;
     } else {
         let after = if arguments.undo {
+            arguments.end_rules(&request, rules).await?;
             arguments.end_drains(&before).await;
             arguments.read_result(&request).await?
         } else {
             arguments.drain(&request, &before).await?
         };
+        if arguments.until_undo {
+            for rule in server.call(&request).await?.data.host_drains.iter().flatten() {
+                let undo = shell::end_host_drain(rule);
+                print_line(&escape::line(&format!("The drain of {rule} lasts until `{undo}`.")));
+            }
+        }
         arguments.report(&before, &after)?;
         for key in after.iter().map(AddressInstance::service).collect::<BTreeSet<_>>() {
             super::site_copies::print_destination(&ServiceClient::new(server, key)).await;
@@ -258,7 +318,8 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         let identify = |found: &AddressInstance| (arguments.client(found).key, found.instance.address());
         ensure_link_copies(server, &before.instances.iter().map(identify).collect::<Vec<_>>()).await?;
     }
-    if before.complete {
+    // The rules cover their namespaces, whatever the caller may read.
+    if before.complete || arguments.until_undo || (arguments.undo && !rules.is_empty()) {
         return Ok(());
     }
     Err(Failure::failed(

@@ -73,7 +73,8 @@ pub(crate) enum Command {
     /// Disables nothing if an instance has no replacement on another host.
     /// Exits with 1 if any instance is left, or the host has none.
     /// The drain of an ephemeral instance ends when its address leaves the list, and instances that register
-    /// later are not disabled. Example: muster instance drain 10.0.0.5
+    /// later are not disabled. For maintenance, pass --until-undo, which covers the namespaces whose services
+    /// you may all change. Example: muster instance drain 10.0.0.5 --until-undo
     Drain(DrainArgs),
     /// Set the health of a persistent instance whose check is NONE
     ///
@@ -388,7 +389,10 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
     }
     let state = client.existing(state)?;
     let instance = arguments.find(&client, &state)?;
-    let needs_override = !instance.registered.as_ref().unwrap_or(&instance.values).enabled;
+    // The node refuses the removal, and names the command that ends the drain.
+    let is_host_drained = instance.overrides.as_ref().is_some_and(|set| set.host_drained);
+    let needs_override =
+        !is_host_drained && !instance.registered.as_ref().unwrap_or(&instance.values).enabled;
     let request = if needs_override {
         Request::patch(instance, Some(true), None, None)
     } else {

@@ -72,7 +72,9 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
             data.or(message).unwrap_or("request rejected").to_owned()
         }
         (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
-            let general = || json["reason"].as_str().and_then(denial).unwrap_or(message).to_owned();
+            // A message that names the setting is not Nacos's, and has the fix.
+            let reason = json["reason"].as_str().filter(|_| !message.contains("access.clients"));
+            let general = || reason.and_then(denial).unwrap_or(message).to_owned();
             missing_permission(&json["permission"]).unwrap_or_else(general)
         }
         // Nacos reports a failed compare-and-set with status 500.

@@ -21,6 +21,7 @@ export const health = {
     (services, namespace) => `${services} in ${namespace} is evacuated to the other sites`,
     (services, namespace) => `命名空间 ${namespace} 中的 ${services} 已撤离到其他站点`,
   ),
+  drainedHosts: tr('These hosts get no calls until their drain is ended', '以下主机在摘流结束前不会收到调用'),
   endEvacuation: tr('To bring the calls back, run:', '如需切回调用，请运行：'),
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),

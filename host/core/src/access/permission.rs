@@ -201,6 +201,11 @@ impl PermissionSet {
             .any(|rule| rule.permission.action.includes(action) && rule.resource.matches_kind(kind))
     }
 
+    /// Returns the namespace pattern of each permission.
+    pub(super) fn namespaces(&self) -> impl Iterator<Item = String> {
+        self.rules.iter().map(|rule| rule.resource.namespace())
+    }
+
     pub(super) fn allows_any_in(&self, action: Action, kind: ResourceKind, namespace: &str) -> bool {
         self.rules.iter().any(|rule| {
             rule.permission.action.includes(action) && rule.resource.matches_kind_in(kind, namespace)

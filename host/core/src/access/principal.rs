@@ -169,6 +169,20 @@ impl Principal {
             || self.account.as_ref().is_some_and(|one| one.permissions.allows_any_in(action, kind, namespace))
     }
 
+    /// Returns the patterns of the namespaces in which `action` is allowed on all resources of this kind. For
+    /// `team-*:*:*` and `prod:*:naming/web`, that is only `team-*`.
+    pub fn whole_namespaces(&self, action: Action, kind: ResourceKind) -> Vec<String> {
+        let is_whole = |namespace: &str| self.allows(action, &ResourceRef::all_in(kind, namespace));
+        if is_whole("*") {
+            return vec!["*".into()];
+        }
+        let all = self.account.iter().flat_map(|account| account.permissions.namespaces());
+        all.filter(|namespace| is_whole(namespace))
+            .collect::<std::collections::BTreeSet<_>>()
+            .into_iter()
+            .collect()
+    }
+
     /// Returns whether `action` is allowed on the resource.
     pub fn allows(&self, action: Action, resource: &ResourceRef<'_>) -> bool {
         self.decide(action, resource).is_some()

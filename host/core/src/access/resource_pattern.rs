@@ -86,6 +86,11 @@ impl ResourcePattern {
         [&self.namespace, &self.group, &self.name].map(WildcardPattern::prefix)
     }
 
+    /// Returns the pattern of its namespaces.
+    pub(super) fn namespace(&self) -> String {
+        self.namespace.text()
+    }
+
     /// Returns whether it matches some resources of this kind.
     pub(super) fn matches_kind(&self, resource_kind: ResourceKind) -> bool {
         self.kinds.contains(&resource_kind)

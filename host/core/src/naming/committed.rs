@@ -66,6 +66,10 @@ impl Naming {
                     if let Some(Row::Evacuation(row)) = row { Some(*row) } else { None },
                 );
             }
+            (RowKey::HostDrain(id), row) => {
+                let row = if let Some(Row::HostDrain(row)) = row { Some(*row) } else { None };
+                self.replace_host_drain(&id, row);
+            }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // The rows of plugins and labels are never removed, and the others do not concern naming.
             _ => {}

@@ -3,6 +3,7 @@
 use crate::access::Login;
 use crate::cluster::{DistroMessage, NodeId};
 use crate::health::CheckRules;
+use crate::host_drain::HostDrains;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::naming::lists::snapshot::ServiceSnapshot;
@@ -125,6 +126,8 @@ pub enum Effect {
     CheckRules(Arc<CheckRules>),
     /// Publish the evacuations to readers.
     Evacuations(Arc<Vec<Evacuation>>),
+    /// Publish the drains of hosts to readers.
+    HostDrains(Arc<HostDrains>),
     /// Read the other sites at once, because own instances have failed.
     ReadSites,
     /// Publish new switches to readers.

@@ -14,6 +14,7 @@ mod drains;
 mod effect;
 mod fitness;
 mod health;
+mod host_drains;
 mod last_contact;
 mod listing;
 mod lists;
@@ -134,6 +135,8 @@ pub struct Naming {
     /// By [`WriteKind`].
     write_executors: [writes::WriteExecutor; 2],
     drains: drains::Drains,
+    /// Whether readers have yet to get a change of the drains of hosts.
+    are_host_drains_unpublished: bool,
     fallbacks: sites::Fallbacks,
     departures: listing::Departures,
     repeats: clients::repeats::RepeatedRegistrations,
@@ -186,6 +189,7 @@ impl Naming {
             write_executors: Default::default(),
             ending_overrides: BTreeMap::new(),
             drains: drains::Drains::default(),
+            are_host_drains_unpublished: false,
             fallbacks: sites::Fallbacks::default(),
             departures: listing::Departures::default(),
             repeats: Default::default(),
@@ -292,6 +296,9 @@ impl Naming {
         self.follow_checks(now);
         for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
+        }
+        if std::mem::take(&mut self.are_host_drains_unpublished) {
+            self.effects.push(Effect::HostDrains(self.registry.host_drains.clone()));
         }
         let released = self.checks.take_released();
         if !released.is_empty() {

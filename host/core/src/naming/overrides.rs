@@ -17,6 +17,8 @@ pub struct OverriddenInstance {
     pub registered: Arc<Instance>,
     /// The overlay without the results of health checks.
     pub overrides: Overlay,
+    /// Whether the drain of its host disables it.
+    pub is_host_drained: bool,
 }
 
 /// A value of an instance that operators can override.
@@ -81,19 +83,32 @@ impl Naming {
         let overlays = self.registry.overlays.get(service).into_iter().flatten();
         let mut overrides: BTreeMap<_, _> =
             overlays.filter_map(|(id, overlay)| Some((id, operator_part(overlay)?))).collect();
-        if overrides.is_empty() {
+        let hosts = &self.registry.host_drains;
+        if overrides.is_empty() && hosts.is_empty() {
             return BTreeMap::new();
         }
         // As in a snapshot, the first of several registrations of an instance counts.
         let publications =
             self.registry.services.get(service).into_iter().flat_map(|entry| entry.newest_first());
         let published = publications.flat_map(|(_, publication)| publication.instances.iter());
-        let with_overrides = |instance: &Arc<Instance>| {
+        let mut found = BTreeMap::new();
+        for instance in published.chain(self.registry.last_known.instances(service)) {
             let id = instance.metadata_id();
-            let overrides = overrides.remove(&id)?;
-            Some((id, OverriddenInstance { registered: instance.clone(), overrides }))
-        };
-        published.chain(self.registry.last_known.instances(service)).filter_map(with_overrides).collect()
+            let is_host_drained = hosts.covering(service.namespace(), &instance.ip).is_some();
+            if let Some(overrides) = overrides.remove(&id).or_else(|| is_host_drained.then(Overlay::default))
+            {
+                let registered = instance.clone();
+                found.entry(id).or_insert(OverriddenInstance { registered, overrides, is_host_drained });
+            }
+        }
+        found
+    }
+
+    /// Returns the ids of a service's overlays at an address, in all service clusters.
+    pub fn overlay_ids_at(&self, service: &ServiceKey, ip: &str, port: u16) -> Vec<String> {
+        let prefix = Instance::metadata_id_of(ip, port, "");
+        let all = self.registry.overlays.get(service).into_iter().flat_map(|all| all.range(prefix.clone()..));
+        all.map(|(id, _)| id).take_while(|id| id.starts_with(&prefix)).cloned().collect()
     }
 
     /// Has the overrides of `instances` removed, which their client has deregistered, so that they do

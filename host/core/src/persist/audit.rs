@@ -175,6 +175,7 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
         },
         RowKey::Primary(service) => format!("primary of service {service}"),
         RowKey::Evacuation(id) => format!("evacuation of {id}"),
+        RowKey::HostDrain(id) => format!("drain of {id}"),
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
@@ -205,8 +206,8 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
 fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     let text = match row {
-        // The entry itself has the scope, the time and the user of an evacuation.
-        None | Some(Row::Text(_) | Row::Evacuation(_)) => return all,
+        // The entry itself has the scope, the time and the user of an evacuation or a host drain.
+        None | Some(Row::Text(_) | Row::Evacuation(_) | Row::HostDrain(_)) => return all,
         Some(Row::Access(row)) => match &**row {
             AccessRow::TokenSecret(_) => return all,
             row => serde_json::to_string(row),

@@ -41,6 +41,7 @@ use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
     HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, ProposedChange, Quota, QuotaScope,
 };
+use crate::host_drain::HostDrain;
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
@@ -127,6 +128,8 @@ pub enum RowKey {
     Primary(ServiceKey),
     /// An evacuation, by [`EvacuationScope::id`].
     Evacuation(String),
+    /// The drain of a host, by [`HostDrain::id`].
+    HostDrain(String),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -160,6 +163,7 @@ impl RowKey {
             | Self::CheckBinding(_)
             | Self::Primary(_)
             | Self::Evacuation(_)
+            | Self::HostDrain(_)
             | Self::Plugin(..) => RowFamily::Naming,
             Self::Config(_)
             | Self::ConfigContent(..)
@@ -250,6 +254,8 @@ pub enum Row {
     Primary(Box<StoredRecord>),
     /// In [`RowKey::Evacuation`].
     Evacuation(Box<Evacuation>),
+    /// In [`RowKey::HostDrain`].
+    HostDrain(Box<HostDrain>),
 }
 
 /// The recorded primary of a service, in the form in which it is stored.
@@ -552,7 +558,8 @@ pub enum Command {
         /// Time since the Unix epoch. It is only shown, and decides nothing.
         at: Millis,
     },
-    /// Like [`Self::FollowPrimary`], by the rules of [`legacy::primary`]. Only the logs of earlier releases have it.
+    /// Like [`Self::FollowPrimary`], by the rules of [`legacy::primary`]. Only the logs of earlier
+    /// releases have it.
     Primary {
         /// The service.
         service: ServiceKey,
@@ -585,6 +592,13 @@ pub enum Command {
     Evacuate(Box<Evacuation>),
     /// Ends the evacuation with this scope, if there is one.
     EndEvacuation(Box<EvacuationScope>),
+    /// Begins the drain of a host, unless there is one with its id.
+    DrainHost(Box<HostDrain>),
+    /// Ends the drain of a host, if there is one.
+    EndHostDrain {
+        /// Its [`HostDrain::id`].
+        id: String,
+    },
 }
 
 /// The command level of this release.
@@ -735,6 +749,15 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             let key = RowKey::Evacuation(evacuation.scope.id());
             let is_new = rows.get(&key)?.is_none();
             is_new.then(|| put(key, Row::Evacuation(evacuation.clone()))).into_iter().collect()
+        }
+        Command::DrainHost(drain) => {
+            let key = RowKey::HostDrain(drain.id());
+            let is_new = rows.get(&key)?.is_none();
+            is_new.then(|| put(key, Row::HostDrain(drain.clone()))).into_iter().collect()
+        }
+        Command::EndHostDrain { id } => {
+            let key = RowKey::HostDrain(id.clone());
+            rows.get(&key)?.map(|_| remove(key)).into_iter().collect()
         }
         Command::EndEvacuation(scope) => {
             let key = RowKey::Evacuation(scope.id());

@@ -80,6 +80,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::CheckBinding(id) => (CHECK_BINDING, RowOwner::Nothing, Some(id.into())),
         RowKey::Primary(service) => (PRIMARY, RowOwner::Service(service), None),
         RowKey::Evacuation(id) => (EVACUATION, RowOwner::Nothing, Some(id.into())),
+        RowKey::HostDrain(id) => (HOST_DRAIN, RowOwner::Nothing, Some(id.into())),
         RowKey::ItemBase(name) => (ITEM_BASE, RowOwner::Nothing, Some(name.into())),
         RowKey::ImportMark(service, address) => {
             (IMPORT_MARK, RowOwner::Service(service), Some(address.into()))
@@ -117,6 +118,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::CheckBinding(value) => serde_json::value::to_raw_value(value),
         Row::Primary(value) => serde_json::value::to_raw_value(value),
         Row::Evacuation(value) => serde_json::value::to_raw_value(value),
+        Row::HostDrain(value) => serde_json::value::to_raw_value(value),
         Row::ImportMark => serde_json::value::to_raw_value(&true),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
@@ -168,6 +170,7 @@ const IMPORT_MARK: &str = "import-mark";
 const CHECK_BINDING: &str = "check-binding";
 const PRIMARY: &str = "primary";
 const EVACUATION: &str = "evacuation";
+const HOST_DRAIN: &str = "host-drain";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -247,6 +250,7 @@ impl ParsedLine<'_> {
             ITEM_BASE => (RowKey::ItemBase(self.id()?), Row::ItemBase(self.value()?)),
             CHECK_BINDING => (RowKey::CheckBinding(self.id()?), Row::CheckBinding(self.value()?)),
             EVACUATION => (RowKey::Evacuation(self.id()?), Row::Evacuation(self.value()?)),
+            HOST_DRAIN => (RowKey::HostDrain(self.id()?), Row::HostDrain(self.value()?)),
             PRIMARY => (RowKey::Primary(self.service()?), Row::Primary(self.value()?)),
             IMPORT_MARK => (RowKey::ImportMark(self.service()?, self.id()?), Row::ImportMark),
             kind => {

@@ -32,7 +32,8 @@ use std::ops::{Range, RangeFrom};
 /// without users, the check records of persistent instances, and more options of bindings. Format 8 added the
 /// remembered versions of plugins, and their command. Format 9 added the recorded primaries of services.
 /// Format 10 added the marks of drains, the records that follow the replication, and their commands.
-pub(crate) const FORMAT: u32 = 10;
+/// Format 11 added the drains of hosts.
+pub(crate) const FORMAT: u32 = 11;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
@@ -117,6 +118,7 @@ const IMPORT_MARK: u8 = 27;
 const CHECK_BINDING: u8 = 28;
 const PRIMARY: u8 = 29;
 const EVACUATION: u8 = 30;
+const HOST_DRAIN: u8 = 31;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -173,6 +175,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::CheckBinding(id) => with_part(vec![CHECK_BINDING], id),
         RowKey::Primary(service) => service_key(PRIMARY, service),
         RowKey::Evacuation(id) => with_part(vec![EVACUATION], id),
+        RowKey::HostDrain(id) => with_part(vec![HOST_DRAIN], id),
         RowKey::ImportMark(service, address) => with_part(service_key(IMPORT_MARK, service), address),
     }
 }
@@ -227,7 +230,7 @@ pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>>
 }
 
 /// Returns the first key after the rows of the naming state, apart from [`check_bindings`], [`primaries`] and
-/// [`evacuations`].
+/// [`traffic_rules`].
 pub(crate) const fn naming_end() -> &'static [u8] {
     &[CONFIG]
 }
@@ -242,9 +245,9 @@ pub(crate) fn primaries() -> Range<Vec<u8>> {
     vec![PRIMARY]..vec![PRIMARY + 1]
 }
 
-/// Returns the key range of all evacuations.
-pub(crate) fn evacuations() -> Range<Vec<u8>> {
-    vec![EVACUATION]..vec![EVACUATION + 1]
+/// Returns the key range of all evacuations and drains of hosts.
+pub(crate) fn traffic_rules() -> Range<Vec<u8>> {
+    vec![EVACUATION]..vec![HOST_DRAIN + 1]
 }
 
 /// Returns the key range of all instances.
@@ -254,7 +257,7 @@ pub(crate) fn instances() -> Range<Vec<u8>> {
 
 /// Returns the keys that the previous release does not know.
 pub(crate) fn newest_keys() -> RangeFrom<Vec<u8>> {
-    vec![EVACUATION + 1]..
+    vec![HOST_DRAIN]..
 }
 
 /// Returns the key range of a service's instances.
@@ -300,6 +303,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         ITEM_BASE => RowKey::ItemBase(take_part(&mut rest)?),
         CHECK_BINDING => RowKey::CheckBinding(take_part(&mut rest)?),
         EVACUATION => RowKey::Evacuation(take_part(&mut rest)?),
+        HOST_DRAIN => RowKey::HostDrain(take_part(&mut rest)?),
         PRIMARY => RowKey::Primary(take_service(&mut rest)?),
         IMPORT_MARK => RowKey::ImportMark(take_service(&mut rest)?, take_part(&mut rest)?),
         _ => return None,
@@ -488,6 +492,7 @@ mod tests {
             part().prop_map(RowKey::CheckBinding),
             service().prop_map(RowKey::Primary),
             part().prop_map(RowKey::Evacuation),
+            part().prop_map(RowKey::HostDrain),
         ]
     }
 

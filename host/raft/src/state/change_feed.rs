@@ -1,7 +1,7 @@
 //! Delivers rows and their changes to the rest of the node.
 
 use crate::schema::tables::{
-    ROWS, check_bindings, evacuations, instances, naming_end, observed_ranges, primaries,
+    ROWS, check_bindings, instances, naming_end, observed_ranges, primaries, traffic_rules,
 };
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
@@ -102,7 +102,7 @@ impl ChangeFeed {
             range.map(|range| range.filter(|_| self.observer.is_some()))
         };
         // Bindings come first, or the stored verdicts would seem to have no check.
-        let first = further(check_bindings())?.chain(further(evacuations())?);
+        let first = further(check_bindings())?.chain(further(traffic_rules())?);
         // Primaries come last, or their servers would seem to be deregistered.
         let last = further(primaries())?;
         send_in_batches(first.chain(before).chain(instances).chain(after).chain(last), send_batch)

@@ -73,6 +73,8 @@ fn steers_calls(command: &Command) -> bool {
                 | Command::EndDrain { .. }
                 | Command::Evacuate(_)
                 | Command::EndEvacuation(_)
+                | Command::DrainHost(_)
+                | Command::EndHostDrain { .. }
                 | Command::ReplaceUnchanged(_)
         ),
     }

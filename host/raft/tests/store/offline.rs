@@ -3,6 +3,7 @@
 
 use crate::files::{damaged_copies, populated_file, snapshot_of};
 use crate::support::{NoFiles, Node, model, one_of_each, options, register, service};
+use muster_core::host_drain::HostDrain;
 use muster_core::persist::{Command, Row};
 use muster_core::{Millis, Overlay};
 use muster_raft::backup::BackupReader;
@@ -124,9 +125,10 @@ async fn export_has_one_line_per_row() {
         "proposal",
         "primary",
         "evacuation",
+        "host-drain",
     ];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 18);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 3 + 37 + 19);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
@@ -145,6 +147,8 @@ async fn restore_drops_only_the_drains_of_ephemeral_instances() {
     ];
     let drain = |name| Command::Drain { service: service(name), metadata_id: id(), at: Millis(1) };
     commands.extend(["ephemeral", "persistent", "weighted"].map(drain));
+    let host = HostDrain { host: "db-1".into(), namespace: "*".into(), since: Millis(1), user: None };
+    commands.push(Command::DrainHost(Box::new(host.clone())));
     for command in commands {
         node.store.propose(command).await.unwrap();
     }
@@ -153,11 +157,11 @@ async fn restore_drops_only_the_drains_of_ephemeral_instances() {
     export(&path, &mut lines).unwrap();
 
     let summary = restore(&mut BackupReader::new(&lines[..]), &restored, Some(1), &mut NoFiles).unwrap();
-    assert_eq!(summary.disabled, [(service("persistent"), id())]);
+    assert_eq!((summary.disabled, summary.host_drains), (vec![(service("persistent"), id())], vec![host]));
     let mut node = Node::open(options(&restored)).await;
     let overlays = node.rows().values().filter(|row| matches!(row, Row::Overlay(_)));
     let drained = Overlay { drain: Some(Millis(1)), ..Overlay::default() };
-    assert_eq!(Vec::from_iter(overlays.cloned()), [weighted, drained].map(Row::Overlay));
+    assert_eq!(Vec::from_iter(overlays.cloned()), [drained, weighted].map(Row::Overlay));
     node.shutdown().await;
 }
 
@@ -229,7 +233,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, DataFileProblemKind::Damage, &["row Evacuation", "Sidecar"]);
+    assert_finding(&row, DataFileProblemKind::Damage, &["row HostDrain", "Sidecar"]);
     assert_finding(
         &row,
         DataFileProblemKind::Damage,

@@ -127,9 +127,9 @@ async fn file_that_opens_as_empty_is_rejected_beside_a_commit_counter() {
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
-    put_meta(&path, "format", "11");
+    put_meta(&path, "format", "12");
     let error = assert_rejected(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 11, supported: 10, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 12, supported: 11, .. }), "{error:?}");
 }
 
 #[tokio::test]
@@ -170,6 +170,6 @@ async fn undecodable_row_is_rejected() {
     drop(database);
     let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Undecodable { .. }), "{error:?}");
-    assert!(error.to_string().contains("row Evacuation"), "{error}");
+    assert!(error.to_string().contains("row HostDrain"), "{error}");
     assert!(error.to_string().contains("Sidecar"), "{error}");
 }

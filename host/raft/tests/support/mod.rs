@@ -9,6 +9,7 @@ use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
 };
+use muster_core::host_drain::HostDrain;
 use muster_core::migration::{ItemRecord, KeyedMd5, LinkFindings, MigrationChange, MigrationSide};
 use muster_core::persist::{
     AuditedCommand, ChangeCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange,
@@ -117,6 +118,12 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         namespace: "dev".into(),
         group: "*".into(),
         services: vec![name.into()],
+    };
+    let drained = |host: &str| HostDrain {
+        host: host.into(),
+        namespace: "*".into(),
+        since: Millis(9),
+        user: Some("dana".into()),
     };
     let migration = |change| Command::Migration { change: Box::new(change), at: Millis(5) };
     let tcp = r#"{"max":5001,"min":501,"factor":0.3333333333333333}"#;
@@ -302,6 +309,9 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         })),
         Command::Evacuate(Box::new(Evacuation { scope: evacuated("cart"), since: Millis(8), user: None })),
         Command::EndEvacuation(Box::new(evacuated("cart"))),
+        Command::DrainHost(Box::new(drained("127.0.0.8"))),
+        Command::DrainHost(Box::new(drained("127.0.0.9"))),
+        Command::EndHostDrain { id: drained("127.0.0.9").id() },
         Command::ReplaceUnchanged(Box::new(muster_core::persist::UnchangedRows {
             overlays: vec![muster_core::persist::OverlayReplacement {
                 service: orders(),

@@ -93,6 +93,7 @@ impl EffectExecutors {
                 }
                 Effect::CheckRules(rules) => self.published.set_check_rules(rules),
                 Effect::Evacuations(all) => self.published.set_evacuations(all),
+                Effect::HostDrains(all) => self.published.set_host_drains(all),
                 Effect::ReadSites => self.published.request_site_reads(),
                 Effect::Labels(labels) => self.desired.set_labels(labels),
                 Effect::Push { since, snapshot, to } => {

@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
 use muster_core::health::CheckRules;
+use muster_core::host_drain::HostDrains;
 use muster_core::ids::{PassThroughHasher, ServiceKeySet};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::sites::Evacuation;
@@ -34,6 +35,7 @@ pub struct PublishedServices {
     unsaved: Mutex<Option<ServiceKeySet>>,
     check_rules: ArcSwap<CheckRules>,
     evacuations: ArcSwap<Vec<Evacuation>>,
+    host_drains: ArcSwap<HostDrains>,
     site_reads: watch::Sender<()>,
     updates: ServiceUpdates,
     is_reloading: AtomicBool,
@@ -90,6 +92,15 @@ impl PublishedServices {
     /// Returns the evacuations, sorted by scope.
     pub fn evacuations(&self) -> Arc<Vec<Evacuation>> {
         self.evacuations.load_full()
+    }
+
+    /// Returns the drains of hosts.
+    pub fn host_drains(&self) -> Arc<HostDrains> {
+        self.host_drains.load_full()
+    }
+
+    pub(super) fn set_host_drains(&self, drains: Arc<HostDrains>) {
+        self.host_drains.store(drains);
     }
 
     pub(super) fn set_evacuations(&self, evacuations: Arc<Vec<Evacuation>>) {

@@ -3,7 +3,9 @@
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::{add_evacuations, add_migration, verdict, warn_of_unknown_services};
+use crate::survey::health::{
+    add_evacuations, add_host_drains, add_migration, verdict, warn_of_unknown_services,
+};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_api::migration::MigrationSummary;
 use muster_api::overview::ProblemCode;
@@ -17,6 +19,11 @@ use tokio::time::timeout;
 
 /// The status is needed most when the node is overloaded, so it does not wait long for the services.
 const SERVICES_TIMEOUT: Duration = Duration::from_secs(4);
+use muster_core::ServiceKey;
+use muster_core::access::Action;
+use muster_core::host_drain::HostDrain;
+use muster_core::naming::ServiceSnapshot;
+use std::sync::Arc;
 
 type Call<'a> = HttpCall<'a, OverviewApi>;
 
@@ -34,6 +41,29 @@ async fn status(call: &Call<'_>) -> HttpResult {
         (other, _) => return Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
     };
     reply_redacted(call, json!(response)).await
+}
+
+/// Returns the caller's services in which the drain of a host disables the last instances, sorted.
+async fn emptied_services(call: &Call<'_>) -> Vec<(ServiceKey, HostDrain)> {
+    let published = call.app.services.naming.published().clone();
+    let caller = call.identify().await.unwrap_or_default();
+    let search = move || {
+        let drains = published.host_drains();
+        let disabled = published.snapshots(|service| {
+            !service.instances.iter().any(|one| one.enabled)
+                && caller.allows(Action::Read, &(&service.key).into())
+        });
+        let with_drain = |service: &Arc<ServiceSnapshot>| {
+            let namespace = service.key.namespace();
+            let drain = service.instances.iter().find_map(|one| drains.covering(namespace, &one.ip))?;
+            Some((service.key.clone(), drain.clone()))
+        };
+        let mut emptied: Vec<_> = disabled.iter().filter_map(with_drain).collect();
+        emptied.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        emptied
+    };
+    // It fails only during shutdown.
+    tokio::task::spawn_blocking(search).await.unwrap_or_default()
 }
 
 async fn health(call: &Call<'_>, is_brief: bool) -> ClusterHealth {
@@ -71,6 +101,10 @@ async fn health(call: &Call<'_>, is_brief: bool) -> ClusterHealth {
         warnings.splice(..0, call.app.rules.access.key_expiry_warnings(&caller));
         health.warning_count += warnings.len();
         health.warnings.extend(warnings);
+    }
+    let drains = call.app.services.published().host_drains();
+    if !drains.is_empty() {
+        add_host_drains(&mut health, &drains, &emptied_services(call).await);
     }
     add_evacuations(&mut health, &call.app.services.published().evacuations());
     if let Some(migration) = call.app.configs.migration().current() {

@@ -5,6 +5,7 @@ import { useOverview } from '../../api/overview';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
 import { Evacuations } from '../../health/Evacuations';
+import { HostDrains } from '../../health/HostDrains';
 import { ProblemList } from '../../health/ProblemList';
 import { useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
@@ -27,6 +28,7 @@ function Content({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
       <Headline overview={overview} />
       <Unanswered members={overview.missingMembers} />
       {overview.services && <Evacuations />}
+      {overview.services && <HostDrains />}
       {incident && (
         <Card flush>
           <Incident incident={incident} worst={overview.incident} isHeadline />

@@ -3,19 +3,50 @@
 //! A change costs the same in a service of any size, with any overlays. The other publications are read only
 //! when the change alone does not determine the result.
 
+use crate::host_drain::HostDrains;
 use crate::instance::{Instance, Overlay};
 use crate::instance_list::InstanceList;
 use crate::listed::{Corrections, FactMasks, Listed, PrimaryRules};
 use crate::own_verdicts::OwnVerdicts;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A service's overlays, by [`Instance::metadata_id`].
 pub(in crate::naming) type Overlays = BTreeMap<String, Overlay>;
 
+/// What is committed about the instances of a service.
+#[derive(Clone, Copy, Default)]
+pub(in crate::naming) struct ServiceOverlays<'a> {
+    stored: Option<&'a Overlays>,
+    /// The drains of hosts, and the service's namespace. `None` if there are none.
+    host_drains: Option<(&'a HostDrains, &'a str)>,
+}
+
+impl<'a> ServiceOverlays<'a> {
+    pub(in crate::naming) fn new(
+        stored: Option<&'a Overlays>,
+        hosts: &'a HostDrains,
+        namespace: &'a str,
+    ) -> Self {
+        Self { stored, host_drains: (!hosts.is_empty()).then_some((hosts, namespace)) }
+    }
+
+    /// Returns the overlay of an instance. On a drained host, it has the mark of a drain.
+    fn of(self, instance: &Instance) -> Option<Cow<'a, Overlay>> {
+        let stored = self.stored.and_then(|all| all.get(&instance.metadata_id()));
+        match self.host_drains.and_then(|(all, namespace)| all.covering(namespace, &instance.ip)) {
+            Some(drain) => {
+                Some(Cow::Owned(Overlay { drain: Some(drain.since), ..stored.cloned().unwrap_or_default() }))
+            }
+            None => stored.map(Cow::Borrowed),
+        }
+    }
+}
+
 /// Lists `instance` with its overlay.
-fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Listed {
-    Listed::new(instance, overlays.and_then(|all| all.get(&instance.metadata_id())), Corrections::NONE)
+fn with_overlay(overlays: ServiceOverlays<'_>, instance: &Arc<Instance>) -> Listed {
+    Listed::new(instance, overlays.of(instance).as_deref(), Corrections::NONE)
 }
 
 /// What this member knows of a service beyond the committed results of its checks.
@@ -46,7 +77,7 @@ impl ListDraft {
     /// Builds a draft from all published instances, in order of precedence.
     pub(in crate::naming) fn build<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
-        overlays: Option<&Overlays>,
+        overlays: ServiceOverlays<'_>,
     ) -> Self {
         let (instances, contested) =
             InstanceList::deduplicate(published.map(|instance| with_overlay(overlays, instance)).collect());
@@ -58,7 +89,7 @@ impl ListDraft {
     /// Returns the list with what this member knows beyond the committed results of the checks.
     pub(in crate::naming) fn corrected(
         &self,
-        overlays: Option<&Overlays>,
+        overlays: ServiceOverlays<'_>,
         ListCorrections { masks, own_verdicts, primary }: ListCorrections<'_>,
     ) -> InstanceList {
         let own =
@@ -67,8 +98,9 @@ impl ListDraft {
         let correct = |listed: &Listed| {
             let id = listed.metadata_id();
             let corrections = Corrections { mask: masks.and_then(|all| all.get(&id)).copied(), primary };
-            let overlay = overlays.and_then(|all| all.get(&id));
-            if let Some(corrected) = listed.corrected(overlay, own.get(&*id).copied(), corrections) {
+            let overlay = overlays.of(listed);
+            if let Some(corrected) = listed.corrected(overlay.as_deref(), own.get(&*id).copied(), corrections)
+            {
                 list.put(listed.sort_key(), Some(corrected));
             }
         };
@@ -93,7 +125,7 @@ impl ListDraft {
         &mut self,
         changed: &InstanceList,
         published: impl Iterator<Item = &'a Arc<Instance>>,
-        overlays: Option<&Overlays>,
+        overlays: ServiceOverlays<'_>,
     ) {
         let part = Self::build(published.filter(|one| changed.get(one.sort_key()).is_some()), overlays);
         let now_contested = part.contested.unwrap_or_default();
@@ -112,7 +144,7 @@ impl ListDraft {
         &mut self,
         removed: &[Arc<Instance>],
         new: &[Arc<Instance>],
-        overlays: Option<&Overlays>,
+        overlays: ServiceOverlays<'_>,
     ) -> bool {
         let mut put = |changed: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
             let [removed, new] =
@@ -142,6 +174,10 @@ mod tests {
         Arc::new(Instance { weight: weight.into(), ..Instance::new("127.0.0.1", port) })
     }
 
+    fn stored(overlays: &Overlays) -> ServiceOverlays<'_> {
+        ServiceOverlays { stored: Some(overlays), host_drains: None }
+    }
+
     fn disabling(port: u16) -> Overlays {
         [(at((port, 0)).metadata_id(), Overlay { enabled: Some(false), ..Overlay::default() })].into()
     }
@@ -152,14 +188,14 @@ mod tests {
                steps in prop::collection::vec((0..4_usize, prop::collection::vec((0..8_u16, 0..2_u8), 0..3)), 0..40),
            ) {
                let (overlays, mut clients) = (disabling(3), vec![Vec::new(); 4]);
-               let mut draft = ListDraft::build([].iter(), None);
+               let mut draft = ListDraft::build([].iter(), ServiceOverlays::default());
                for (client, new) in steps {
                    let removed = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
-                   let rebuilt = ListDraft::build(clients.iter().flatten(), Some(&overlays));
-                   if !draft.apply_change(&removed, &clients[client], Some(&overlays)) {
+                   let rebuilt = ListDraft::build(clients.iter().flatten(), stored(&overlays));
+                   if !draft.apply_change(&removed, &clients[client], stored(&overlays)) {
                        let (changed, _) = InstanceList::deduplicate(
     removed.iter().chain(&clients[client]).cloned().map(Listed::from_rendered).collect());
-                       draft.repair(&changed, clients.iter().flatten(), Some(&overlays));
+                       draft.repair(&changed, clients.iter().flatten(), stored(&overlays));
                    }
                    prop_assert_eq!(&draft.instances, &rebuilt.instances);
                    prop_assert_eq!(&draft.contested, &rebuilt.contested);
@@ -171,23 +207,23 @@ mod tests {
     fn a_repair_applies_a_changed_overlay_and_keeps_the_other_entries() {
         let all = [(1, 0), (1, 1), (2, 0)].map(at);
         let mut overlays = disabling(2);
-        let mut draft = ListDraft::build(all.iter(), Some(&overlays));
+        let mut draft = ListDraft::build(all.iter(), stored(&overlays));
         let other = draft.instances.get(all[2].sort_key()).unwrap().clone();
         overlays.extend(disabling(1));
         draft.repair(
             &[Listed::from_rendered(all[0].clone())].into_iter().collect(),
             all.iter(),
-            Some(&overlays),
+            stored(&overlays),
         );
-        assert_eq!(draft.instances, ListDraft::build(all.iter(), Some(&overlays)).instances);
+        assert_eq!(draft.instances, ListDraft::build(all.iter(), stored(&overlays)).instances);
         assert!(Arc::ptr_eq(other.rendered(), draft.instances.get(other.sort_key()).unwrap().rendered()));
     }
 
     #[test]
     fn overlays_and_unrelated_duplicates_need_no_rebuild() {
         let (overlays, all) = (disabling(2), [(1, 0), (1, 1), (2, 0)].map(at));
-        let mut draft = ListDraft::build(all.iter(), Some(&overlays));
-        assert!(draft.apply_change(&all[2..], &[at((3, 0))], Some(&overlays)));
-        assert!(!draft.apply_change(&all[..1], &[], Some(&overlays)));
+        let mut draft = ListDraft::build(all.iter(), stored(&overlays));
+        assert!(draft.apply_change(&all[2..], &[at((3, 0))], stored(&overlays)));
+        assert!(!draft.apply_change(&all[..1], &[], stored(&overlays)));
     }
 }

@@ -10,12 +10,13 @@ mod subscribers;
 
 use super::effect::{Subscription, TargetId};
 use super::last_contact::{ContactSource, LastContact};
-use super::lists::draft::{ListCorrections, ListDraft, Overlays};
+use super::lists::draft::{ListCorrections, ListDraft, Overlays, ServiceOverlays};
 use super::lists::snapshot::copies::SiteInstances;
 use super::lists::snapshot::{CheckNotes, ServiceSnapshot};
 use super::retention::last_known::LastKnownInstances;
 use crate::check_state::CheckRecord;
 use crate::hash::HashMap;
+use crate::host_drain::HostDrains;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
@@ -279,6 +280,7 @@ pub(super) struct Registry {
     /// Stored metadata, including that of services that were removed from memory.
     pub metadata: ServiceMap<Arc<ServiceMetadata>>,
     pub overlays: ServiceMap<Overlays>,
+    pub host_drains: Arc<HostDrains>,
     /// The overlays whose instance was added (`true`) or removed since the service's last snapshot.
     pub overlay_presence: ServiceMap<BTreeMap<String, bool>>,
     /// The overlays that have changed since the service's last snapshot.
@@ -492,7 +494,8 @@ impl Registry {
 
     /// Replaces a client's instances in the draft.
     fn update_draft(&mut self, key: &ServiceKey, removed: &[Arc<Instance>], new: &[Arc<Instance>]) {
-        let (Some(service), overlays) = (self.services.get_mut(key), self.overlays.get(key)) else { return };
+        let Some(service) = self.services.get_mut(key) else { return };
+        let overlays = ServiceOverlays::new(self.overlays.get(key), &self.host_drains, key.namespace());
         if !service.draft.as_mut().is_some_and(|draft| draft.apply_change(removed, new, overlays)) {
             self.outdate_draft(key, removed.iter().chain(new));
         }
@@ -569,7 +572,7 @@ impl Registry {
             return None;
         }
         let last_known = self.last_known.instances(key);
-        let overlays = self.overlays.get(key);
+        let overlays = ServiceOverlays::new(self.overlays.get(key), &self.host_drains, key.namespace());
         let Some(service) = self.services.get_mut(key) else {
             return Some(ListDraft::build(last_known, overlays).corrected(overlays, corrections));
         };

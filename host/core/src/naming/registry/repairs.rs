@@ -7,7 +7,7 @@ use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::instance_list::InstanceList;
 use crate::listed::Listed;
-use crate::naming::lists::draft::ListDraft;
+use crate::naming::lists::draft::{ListDraft, ServiceOverlays};
 use std::sync::Arc;
 
 /// A draft that is right except at the keys of `changed`.
@@ -63,7 +63,8 @@ impl Registry {
         publications.sort_unstable_by_key(|(client, publication)| publication.rank(client));
         let published = publications.into_iter().flat_map(|(_, publication)| publication.instances.iter());
         let last_known = self.last_known.instances(key).filter(|_| service.ephemeral);
-        draft.repair(&changed, published.chain(last_known), overlays);
+        let committed = ServiceOverlays::new(overlays, &self.host_drains, key.namespace());
+        draft.repair(&changed, published.chain(last_known), committed);
 
         let presence = self.overlay_presence.entry(key.clone()).or_default();
         let is_listed = |instance: &Instance| draft.instances.get(instance.sort_key()).is_some();

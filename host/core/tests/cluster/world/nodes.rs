@@ -168,6 +168,7 @@ impl World {
             | Effect::Lost(..)
             | Effect::CheckRules(_)
             | Effect::Evacuations(_)
+            | Effect::HostDrains(_)
             | Effect::ReadSites
             | Effect::Labels(_) => {}
         }

@@ -5,8 +5,11 @@ use crate::http::error::ApiError;
 use crate::http::ops::{catch_up, instance};
 use crate::http::params::BoolSyntax;
 use crate::http::router::{HttpResult, Table};
-use crate::http::{forms, reply};
+use crate::http::{codes, forms, reply};
+use http::StatusCode;
 use muster_api::naming::RemoveOverrides;
+use muster_base::shell;
+use muster_core::ServiceKey;
 use muster_core::instance::Instance;
 use muster_core::naming::OverrideField;
 use muster_protocols::async_handler;
@@ -25,18 +28,42 @@ async fn remove(call: &Call<'_>) -> HttpResult {
         })
     };
     // A blank value, such as an unset variable, must not select all fields.
-    let fields = match call.params.raw("fields") {
+    let fields: Vec<_> = match call.params.raw("fields") {
         Some(names) => names.split(',').map(parse).collect::<Result<_, _>>()?,
         None => OverrideField::ALL.to_vec(),
     };
     catch_up::with_instance(call, &service).await?;
     let (ip, port) = forms::address(call)?;
-    let id = Instance::metadata_id_of(ip, port, forms::cluster(call));
-    // Overrides outlive their instance, and would apply to the next one at its address.
-    if !call.app.naming.remove_overrides(service.clone(), id, fields).await? {
+    let naming = &call.app.naming;
+    naming.read_barrier().await?;
+    if fields.contains(&OverrideField::Enabled)
+        && let Some(drain) = call.app.published().host_drains().covering(service.namespace(), ip)
+    {
+        let undo = shell::end_host_drain(drain);
+        let text = format!("nothing was changed, because the host is drained until `{undo}`");
+        return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+    }
+    let mut ids = vec![Instance::metadata_id_of(ip, port, forms::cluster(call))];
+    // Overrides outlive their instance, and would apply to the next one at its address. Without the instance,
+    // the caller cannot look up its service cluster.
+    if call.params.get_any(&["clusterName", "cluster"]).is_none() && !is_listed(call, &service, ip, port) {
+        let key = service.clone();
+        let ip = ip.to_owned();
+        ids = naming.step(move |naming, _| naming.overlay_ids_at(&key, &ip, port)).await?;
+    }
+    let mut had_any = false;
+    for id in ids {
+        had_any |= naming.remove_overrides(service.clone(), id, fields.clone()).await?;
+    }
+    if !had_any {
         instance::find(call, &service)?;
     }
     Ok(reply::data_ok())
+}
+
+fn is_listed(call: &Call<'_>, service: &ServiceKey, ip: &str, port: u16) -> bool {
+    let published = call.app.published().get_own(service);
+    published.is_some_and(|published| published.snapshot.instances.has_address(ip, port))
 }
 
 /// Deregisters an instance. With `removeOverrides`, it then removes the overrides of a persistent one; those
@@ -49,12 +76,7 @@ pub(super) async fn deregister(call: &Call<'_>) -> HttpResult {
     // In the other order, consumers would get a disabled instance for a moment.
     let response = instance::deregister(call).await?;
     // A request that names the wrong kind has removed nothing.
-    let is_listed = call
-        .app
-        .published()
-        .get_own(&service)
-        .is_some_and(|published| published.snapshot.instances.has_address(&removed.ip, removed.port));
-    if !removed.ephemeral && !is_listed {
+    if !removed.ephemeral && !is_listed(call, &service, &removed.ip, removed.port) {
         let fields = OverrideField::ALL.to_vec();
         call.app.naming.remove_overrides(service, removed.metadata_id(), fields).await.map_err(|error| {
             ApiError::server_error(&format!(

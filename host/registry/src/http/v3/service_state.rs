@@ -65,7 +65,7 @@ impl Serialize for Instances {
             let registered = registered.or_else(|| self.registered.get(&instance.address()));
             InstanceState {
                 registered: registered.map(|registered| (&**registered).into()),
-                overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                overrides: overridden.map(|one| one.map(Into::into).unwrap_or_default()),
                 spared: self.snapshot.is_spared(instance),
                 check: CheckProgress::of(&self.snapshot, instance, self.concerns.of(instance)),
                 origin: self.origins.as_ref().map(|origins| origins.of(instance)),

@@ -9,6 +9,8 @@ use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegi
 use muster_api::migration::MigrationSummary;
 use muster_base::date::format_utc;
 use muster_base::shell;
+use muster_core::ServiceKey;
+use muster_core::host_drain::{HostDrain, HostDrains};
 use muster_core::migration::MAX_LAG;
 use muster_core::sites::Evacuation;
 use serde_json::json;
@@ -117,6 +119,34 @@ pub(crate) fn add_evacuations(health: &mut ClusterHealth, evacuations: &[Evacuat
     });
     health.warnings.splice(..0, warnings);
     health.warning_count += evacuations.len();
+}
+
+/// Adds the drains of hosts, and the services that they leave without an enabled instance. They come first,
+/// because a long list is cut off.
+pub(crate) fn add_host_drains(
+    health: &mut ClusterHealth,
+    drains: &HostDrains,
+    emptied: &[(ServiceKey, HostDrain)],
+) {
+    let undo = |drain: &HostDrain| format!("to end the drain, run `{}`", shell::end_host_drain(drain));
+    let of_services = emptied.iter().map(|(service, drain)| CodedFinding {
+        code: "host-drain-empties-service".into(),
+        what: format!("service {service} has no enabled instance, because {drain} is drained"),
+        advice: format!("start an instance on another host, or {}", undo(drain)),
+    });
+    let mut drains: Vec<_> = drains.iter().collect();
+    drains.sort_unstable_by_key(|drain| (drain.since, &drain.host, &drain.namespace));
+    let of_hosts = drains.iter().map(|drain| CodedFinding {
+        code: "host-drained".into(),
+        what: format!(
+            "{drain} is drained since {}{}, so its instances get no calls",
+            format_utc(drain.since, "%F %T UTC"),
+            drain.user.as_ref().map(|user| format!(", by {user}")).unwrap_or_default()
+        ),
+        advice: undo(drain),
+    });
+    health.warnings.splice(..0, of_services.take(MAX_NOTICES).chain(of_hosts.take(MAX_NOTICES)));
+    health.warning_count += emptied.len() + drains.len();
 }
 
 /// Adds the state of a migration. Its problems are warnings, because the cluster itself is healthy.

@@ -6,7 +6,7 @@ import { Page } from '../../../app/Page';
 import { pageTitles } from '../../../app/text';
 import { InstanceStatus } from '../../../health/HealthStatus';
 import { health } from '../../../health/text';
-import { address, number } from '../../../lib/format';
+import { address, dateTime, dotted, number } from '../../../lib/format';
 import { serviceHref, serviceOf } from '../../../lib/links';
 import { href, useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
@@ -84,6 +84,9 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
   const missing = usePermission('write', 'services');
   const instances = query.data?.instances ?? [];
   const services = new Set(instances.map((row) => serviceHref(serviceOf(row)))).size;
+  const drains = query.data?.hostDrains ?? [];
+  const canLast = query.data?.hostDrains?.length === 0 && query.data.untilUndoObstacle == null;
+  const hasWork = { enable: drains.length > 0, disable: canLast && instances.length > 0 };
   const disabled = instances.filter(({ instance }) => !instance.enabled).length;
   return (
     <Page title={ip} crumbs={[{ label: pageTitles.services, href: href('services') }]}>
@@ -93,13 +96,18 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
             key={one}
             icon={one === 'enable' ? CircleCheck : ServerOff}
             missing={missing}
-            disabled={needing(one, instances).length === 0}
+            disabled={!hasWork[one] && needing(one, instances).length === 0}
             onClick={() => setChange(one)}
           >
             {t.all[one]}
           </Button>
         ))}
       </Heading>
+      {drains.map(({ namespace, since, user }) => (
+        <Notice tone="warning" key={namespace}>
+          {dotted(t.hostDrained(namespace), dateTime(since), user)}
+        </Notice>
+      ))}
       {query.data?.complete === false && <Notice tone="muted">{t.incomplete}</Notice>}
       <Card flush>
         <Async query={query}>

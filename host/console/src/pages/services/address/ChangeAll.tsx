@@ -64,15 +64,17 @@ export function ChangeAll({ ip, change, initial, onClose }: Props): JSX.Element 
   const chosen = needing(change, host.instances);
   const refusals = change === 'disable' ? (host.drainRefusals ?? []) : [];
   const force = refusals.length > 0;
+  const untilUndo = host.hostDrains != null && host.untilUndoObstacle == null;
   async function submit(): Promise<void> {
     const failures = new Map<string, string>();
     let drainError: unknown;
     if (change === 'disable') {
-      drainError = await call('post', '/v3/admin/muster/address/drain', { ip, force }).then(
+      drainError = await call('post', '/v3/admin/muster/address/drain', { ip, force, untilUndo }).then(
         () => undefined,
         (error: unknown) => error,
       );
     } else {
+      if (host.hostDrains?.length) await call('post', '/v3/admin/muster/address/undo', { ip });
       for (const [index, one] of chosen.entries()) {
         await enable(one).catch((error: Error) => failures.set(locatedKey(one), errorText(error)));
         setDone(index + 1);
@@ -80,20 +82,21 @@ export function ChangeAll({ ip, change, initial, onClose }: Props): JSX.Element 
     }
     const now = await call('get', '/v3/admin/muster/address', { ip, consistency: 'strong' });
     const left = needing(change, now.instances);
-    if (left.length === 0) return;
+    if (left.length === 0 && !(untilUndo && drainError)) return;
     setHost(now);
     setDone(0);
     const status = drainError instanceof ApiError && drainError.status;
     if (status === REFUSED) throw new Error(t.left(left.length, t.refused));
-    if (drainError && status !== INCOMPLETE) throw drainError;
+    if (drainError && (status !== INCOMPLETE || left.length === 0)) throw drainError;
     const causes = left.slice(0, SHOWN).map((one) => `${name(one)}: ${failures.get(locatedKey(one)) ?? obstacle(one)}`);
     throw new Error(t.left(left.length, causes.join(' ')));
   }
   const verb = change === 'disable' ? t.all.disable : instanceText.enable;
-  const confirm = force ? t.force : instanceText.confirm(verb, chosen.length);
+  const counted = chosen.length > 0 ? instanceText.confirm(verb, chosen.length) : t.all[change];
+  const confirm = force ? t.force : counted;
   return (
     <Dialog title={t.title[change](ip)} confirm={confirm} danger={force} onSubmit={submit} onClose={onClose}>
-      <p>{t.effect[change]}</p>
+      <p>{change === 'disable' && untilUndo ? t.untilUndo : t.effect[change]}</p>
       <CopiedNotice instances={chosen.map(({ instance }) => instance)} />
       {force && (
         <Notice tone="warning">

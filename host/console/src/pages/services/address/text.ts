@@ -38,6 +38,14 @@ export const t = {
       '这些实例将恢复为客户端注册时的状态，包括由其他用户下线的实例。',
     ),
   },
+  untilUndo: tr(
+    'Clients stop using them, and any that register on this host later, until you choose Enable all.',
+    '客户端将不再使用这些实例以及此后在该主机上注册的实例，直到你选择“全部上线”。',
+  ),
+  hostDrained: tr(
+    (namespace: string) => `This host is drained in ${namespace === '*' ? 'all namespaces' : namespace}`,
+    (namespace) => `此主机已在${namespace === '*' ? '所有命名空间' : `命名空间 ${namespace} `}中摘流`,
+  ),
   lastInstance: tr('No healthy instance will be left for:', '以下服务将没有健康实例：'),
   noOthers: tr('no other instance', '没有其他实例'),
   unfit: {

@@ -5,6 +5,7 @@
 
 use super::host::{self, Host, HostState};
 use super::leader::{self, DrainOutcome, DrainRequest, MAX_CONCURRENT_WRITES};
+use super::rules;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::router::HttpResult;
@@ -13,7 +14,6 @@ use futures_util::future::try_join_all;
 use http::StatusCode;
 use muster_api::naming::{AddressInstance, DrainAddress, describe_refusals};
 use muster_api::reasons::ErrorReason;
-use muster_core::access::Action;
 use muster_core::{Millis, ServiceKey};
 use muster_raft::AuditContext;
 use std::collections::BTreeSet;
@@ -30,12 +30,23 @@ const REPLICATION_GRACE: Millis = Millis::from_secs(1);
 type SeenInstances = BTreeSet<(ServiceKey, String)>;
 
 pub(super) async fn run(call: &Call<'_>) -> HttpResult {
-    let DrainAddress { ip, port, namespace_id, force } = call.parse()?;
+    let DrainAddress { ip, port, namespace_id, force, until_undo } = call.parse()?;
+    if until_undo && port.is_some() {
+        return Err(ApiError::illegal("untilUndo drains a whole host, so omit the port"));
+    }
     call.app.naming.read_barrier().await?;
     let may_read_all = host::may_read_all(call, namespace_id.as_deref());
-    let host = Host::find(call, ip, port, namespace_id).await?;
+    let rules = if until_undo { rules::plan(call, &ip, namespace_id.as_deref())? } else { Vec::new() };
+    let is_unknown = rules::of_host(call, &ip, namespace_id.as_deref()).is_empty();
+    let mut host = Host::find(call, ip, port, namespace_id).await?;
+    // A rule for a mistyped host would report success, and protect nothing.
+    if host.services.is_empty() && until_undo && is_unknown && !force {
+        let text = "there is no instance at this address; to drain the host anyway, pass --force";
+        return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+    }
+    host.rules = rules;
     let state = drain(call, &host, force).await?;
-    match shortfall(&state.instances, may_read_all) {
+    match shortfall(&state.instances, may_read_all, until_undo) {
         Some(text) => Err(ApiError::coded(StatusCode::UNPROCESSABLE_ENTITY, codes::INSTANCE_ERROR, text)),
         None => Ok(reply::data_ok()),
     }
@@ -90,7 +101,7 @@ async fn attempt(
     let naming = &call.app.naming;
     naming.read_barrier().await?;
     let state = host.state_for(call).await?;
-    let commands = state.drain_commands(call.app);
+    let commands = host.drain_commands(call.app, &state);
     let listed: BTreeSet<_> = state.targets(|_| true).collect();
     seen.extend(listed.iter().cloned());
     if commands.is_empty() {
@@ -110,24 +121,31 @@ async fn attempt(
         }
         return Ok(ControlFlow::Continue(DrainOutcome::Committed));
     }
+    let services = host.services.iter().filter(|key| host.is_drainable(call, key)).cloned().collect();
     let mut host = host.clone();
-    host.services.retain(|key| call.principal.allows(Action::Write, &key.into()));
+    host.services = services;
     let actor = AuditContext::current().map(|context| context.actor().clone());
     Ok(ControlFlow::Continue(leader::submit(call.app, &DrainRequest { host, actor }).await))
 }
 
 /// Returns why a drain that has made all its writes is no success.
-fn shortfall(instances: &[AddressInstance], may_read_all: bool) -> Option<String> {
+fn shortfall(instances: &[AddressInstance], may_read_all: bool, until_undo: bool) -> Option<String> {
     let is_enabled_in_source = |found: &&AddressInstance| {
         found.is_copied() && found.instance.registered.as_ref().unwrap_or(&found.instance.values).enabled
     };
     let copied = instances.iter().filter(is_enabled_in_source).count();
-    let forbidden = instances.iter().filter(|found| found.needs_drain()).count();
+    let forbidden = instances
+        .iter()
+        .filter(|found| if until_undo { !found.is_host_drained() } else { found.needs_drain() })
+        .count();
     let total = instances.len();
     if forbidden > 0 {
         Some(format!("{forbidden} of {total} were not disabled, because you may not change their services"))
     } else if copied > 0 {
         Some(format!("{copied} of {total} are copied from another registry: disable them there"))
+    } else if until_undo {
+        // A rule also covers the instances that the caller cannot read, or that register later.
+        None
     } else if !may_read_all {
         Some(format!(
             "{total} are disabled, but services that you may not read may have more; pass a namespaceId \

@@ -6,6 +6,7 @@ use crate::http::{NamingApi, long_reply};
 use crate::naming::NamingError;
 use muster_api::naming::{AddressInstance, CheckProgress, DrainRefusal, InstanceState};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::host_drain::HostDrain;
 use muster_core::naming::{Naming, Origins, OverriddenInstance, ServiceSnapshot, UnfitReplacements};
 use muster_core::persist::Command;
 use muster_core::{Instance, ServiceKey};
@@ -24,6 +25,9 @@ pub(super) struct Host {
     ipv6: Option<Ipv6Addr>,
     port: Option<u16>,
     pub(super) services: Vec<ServiceKey>,
+    /// The rules that its drain stores. Without any, the drain marks each instance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) rules: Vec<HostDrain>,
 }
 
 /// A member's view of a [`Host`].
@@ -50,7 +54,7 @@ impl Host {
         let published = call.app.naming.published().clone();
         let principal = call.principal.clone();
         let search = move || {
-            let mut host = Self { ipv6: ip.parse().ok(), ip, port, services: Vec::new() };
+            let mut host = Self { ipv6: ip.parse().ok(), ip, port, services: Vec::new(), rules: Vec::new() };
             for service in published.all() {
                 let key = &service.snapshot.key;
                 if namespace.as_ref().is_none_or(|id| id == key.namespace())
@@ -72,11 +76,34 @@ impl Host {
                 || (self.ipv6.is_some() && instance.ip.parse().ok() == self.ipv6))
     }
 
+    /// Returns whether the caller's drain may disable the instances of a service.
+    pub(super) fn is_drainable(&self, call: &Call<'_>, service: &ServiceKey) -> bool {
+        call.principal.allows(Action::Write, &service.into())
+            && (self.rules.is_empty()
+                || self.rules.iter().any(|rule| rule.covers_namespace(service.namespace())))
+    }
+
+    /// Returns the writes that its drain still has to make.
+    pub(super) fn drain_commands(&self, app: &NamingApi, state: &HostState) -> Vec<Command> {
+        if self.rules.is_empty() {
+            // A disabled instance gets the mark too, or an update of its weight would enable it.
+            let at = app.clock.date();
+            let unmarked = state.targets(|found| !found.is_drained() && !found.is_copied());
+            return unmarked
+                .map(|(service, metadata_id)| Command::Drain { service, metadata_id, at })
+                .collect();
+        }
+        let stored = app.published().host_drains();
+        let is_new =
+            |rule: &&HostDrain| !stored.of_host(&rule.host).any(|one| one.namespace == rule.namespace);
+        self.rules.iter().filter(is_new).map(|rule| Command::DrainHost(Box::new(rule.clone()))).collect()
+    }
+
     /// Like [`Self::state`], with the caller's permissions.
     pub(super) async fn state_for(&self, call: &Call<'_>) -> Result<HostState, NamingError> {
         let mut state = self.state(call.app).await?;
         for found in &mut state.instances {
-            found.writable = call.principal.allows(Action::Write, &(&found.service()).into());
+            found.writable = self.is_drainable(call, &found.service());
         }
         Ok(state)
     }
@@ -123,7 +150,7 @@ impl HostState {
                 available_elsewhere: replacements.count_for(instance),
                 instance: InstanceState {
                     registered: overridden.map(|one| (&*one.registered).into()),
-                    overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                    overrides: Some(overridden.map(Into::into).unwrap_or_default()),
                     origin: Some(origins.of(instance)),
                     check: CheckProgress::of(service, instance, Vec::new()),
                     ..InstanceState::from(&**instance)
@@ -153,13 +180,5 @@ impl HostState {
             let InstanceState { ip, port, cluster_name, .. } = &found.instance;
             (found.service(), Instance::metadata_id_of(ip, *port, cluster_name))
         })
-    }
-
-    /// Returns the writes that a drain still has to make.
-    pub(super) fn drain_commands(&self, app: &NamingApi) -> Vec<Command> {
-        // A disabled instance gets the mark too, or an update of its weight would enable it.
-        let at = app.clock.date();
-        let unmarked = self.targets(|found| !found.is_drained() && !found.is_copied());
-        unmarked.map(|(service, metadata_id)| Command::Drain { service, metadata_id, at }).collect()
     }
 }

@@ -87,7 +87,7 @@ async fn decide(app: &NamingApi, host: &Host) -> Result<DrainOutcome, ApiError> 
     if !state.refusals.is_empty() {
         return Ok(DrainOutcome::Refused(state.refusals));
     }
-    for commands in state.drain_commands(app).chunks(MAX_CONCURRENT_WRITES) {
+    for commands in host.drain_commands(app, &state).chunks(MAX_CONCURRENT_WRITES) {
         let writes: Vec<_> = commands.iter().map(|command| term.propose(command.clone())).collect();
         try_join_all(writes).await.map_err(WriteError::from)?;
     }

@@ -103,7 +103,7 @@ async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
         call.app.naming.step(move |naming, _| naming.overridden_instances(&query.service)).await?;
     let overridden = overridden.get(&found.instance.metadata_id());
     Ok(InstanceExplanation {
-        overrides: Some(overridden.map(|instance| (&instance.overrides).into()).unwrap_or_default()),
+        overrides: Some(overridden.map(Into::into).unwrap_or_default()),
         registered: overridden.map(|instance| (&*instance.registered).into()),
         origin: Some(origin),
         judged_here: found.is_responsible,
