@@ -222,6 +222,19 @@ fn a_drain_until_undo_covers_only_the_namespaces_of_its_caller() {
 }
 
 #[test]
+fn enabling_an_address_between_two_processes_succeeds() {
+    let node = unchecked(Config::new());
+    for address in ["127.0.0.5:80", "127.0.0.6:80"] {
+        exits(&node, 0, &format!("instance register web {address} --ephemeral"));
+    }
+    exits(&node, 0, "instance drain 127.0.0.5:80");
+    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    exits(&node, 0, "instance enable web 127.0.0.5:80");
+    prints(&node, 0, "instance enable web 127.0.0.5:80", "no instance is listed at 127.0.0.5:80");
+    prints(&node, 1, "instance enable wbe 127.0.0.5:80", "wbe");
+}
+
+#[test]
 fn a_partial_drain_is_a_failure() {
     let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
     let admin = UserSession::admin(&node);

@@ -164,7 +164,7 @@ fn overrides_end_with_a_removal_and_outlive_a_deregistration_through_nacos_api()
     let deregister = "/nacos/v3/admin/ns/instance?serviceName=web&ip=127.0.0.5&port=80&ephemeral=false";
     node.delete(deregister).data();
 
-    prints(&node, 1, "instance enable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
+    prints(&node, 0, "instance enable web 127.0.0.5:81", "no instance is listed at 127.0.0.5:81");
     prints(&node, 1, "instance enable wbe 127.0.0.5:80", "there is no service wbe");
     prints(&node, 0, "instance enable web 127.0.0.5:80", "without these overrides: enabled");
     register(&node);

@@ -63,8 +63,9 @@ pub(crate) enum Command {
     /// Show an instance to consumers again
     ///
     /// Ends a drain, and removes the override that `disable` set, so that the client can disable itself
-    /// again. It also does so while the instance is not registered, for the next one at its address. Only an
-    /// instance that was registered as disabled gets an override.
+    /// again. It also does so while the instance is not registered, for the next one at its address, and
+    /// succeeds if the service exists and nothing disables that address. Only an instance that was registered
+    /// as disabled gets an override.
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
     Disable(InstanceArgs),
@@ -388,6 +389,15 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
         return Ok(());
     }
     let state = client.existing(state)?;
+    // A script that enables an address between two processes must go on to start the second.
+    if !state.instances.iter().any(|one| one.address() == arguments.label()) {
+        warn(format!(
+            "no instance is listed at {} in {}, and nothing disables that address",
+            arguments.label(),
+            client.label()
+        ));
+        return Ok(());
+    }
     let instance = arguments.find(&client, &state)?;
     // The node refuses the removal, and names the command that ends the drain.
     let is_host_drained = instance.overrides.as_ref().is_some_and(|set| set.host_drained);
