@@ -126,7 +126,7 @@ impl Naming {
         for (client, service) in self.checks.take_reselected() {
             self.review_records(now, &client, &service);
         }
-        self.review_last_known();
+        self.review_last_known(now);
         let updates = self.checks.take_updates();
         self.deliver_updates(now, updates, true);
         self.dirty.extend(std::mem::take(&mut self.registry.changed_records));

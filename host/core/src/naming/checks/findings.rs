@@ -28,7 +28,8 @@ impl HealthChecks {
         finding: Finding,
         reason: Option<&str>,
     ) {
-        let Some(probe) = self.probes.get(id) else { return };
+        // A saved instance has no registration that could take the finding.
+        let Some(probe) = self.probes.get(id).filter(|_| !self.saved.contains(id)) else { return };
         let is_from_probe = matches!(finding, Finding::Passed { .. } | Finding::NotReady { .. });
         let update = CheckUpdate {
             service: probe.service.clone(),

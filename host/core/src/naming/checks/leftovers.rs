@@ -54,7 +54,7 @@ fn has_results(overlay: &Overlay) -> bool {
 }
 
 /// Returns an ephemeral instance with this [`Instance::metadata_id`].
-fn instance_with_id(id: &str) -> Option<Instance> {
+pub(super) fn instance_with_id(id: &str) -> Option<Instance> {
     let (address, cluster) = id.rsplit_once(':')?;
     let (ip, port) = address.rsplit_once(':')?;
     Some(Instance { cluster: cluster.into(), ..Instance::new(ip, port.parse().ok()?) })

@@ -36,6 +36,7 @@ mod proposals;
 mod results;
 mod role_reports;
 mod roles;
+mod saved_instances;
 mod saved_state;
 mod selection;
 mod sharing;
@@ -78,6 +79,7 @@ use opinions::OpinionQueue;
 use pending::PendingVerdicts;
 use primary_records::PrimaryRecords;
 use probe::ProbeScheduler;
+use saved_instances::SavedTargets;
 use selection::ResolvedCheck;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -123,6 +125,7 @@ pub(super) struct HealthChecks {
     /// Targets that are reported because they get no verdicts.
     unchecked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     batches: Batches,
+    saved: SavedTargets,
     /// Publications whose check may have changed.
     reselected: Vec<(ClientId, ServiceKey)>,
     /// Findings about ephemeral instances.
@@ -157,6 +160,7 @@ impl HealthChecks {
             parked: BTreeMap::new(),
             unchecked: BTreeMap::new(),
             batches: Batches::default(),
+            saved: SavedTargets::default(),
             reselected: Vec::new(),
             updates: Vec::new(),
             leftovers: Leftovers::default(),

@@ -244,7 +244,9 @@ impl HealthChecks {
             ?outcomes,
             "instance health changed, confirmed by other members"
         );
-        self.update_facts(id, subject, &check, healthy);
-        self.report_role(now, id, subject, &check, healthy);
+        if !self.saved.contains(id) {
+            self.update_facts(id, subject, &check, healthy);
+            self.report_role(now, id, subject, &check, healthy);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Builds the durable writes for [pending results](super::pending), from the state at that moment.
 
 use super::HealthChecks;
+use super::leftovers::instance_with_id;
 use super::pending::{PendingHealth, PendingRow};
 use super::primary_records::passing_with_role;
 use crate::audit::{self, ResourceChange};
@@ -8,7 +9,7 @@ use crate::check_state::{CheckUpdate, Revisions};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
 use crate::naming::MAX_STEP_ITEMS;
-use crate::naming::registry::{Registry, ServiceView};
+use crate::naming::registry::Registry;
 use crate::naming::writes::BackgroundWrite;
 use crate::persist::{Command, HealthTransition, MetadataEdit};
 use crate::primary::{PrimaryOp, PrimaryRecord, RoleReport, address_of};
@@ -49,16 +50,17 @@ impl Batch {
     /// Nothing is stored for an instance that has left, but what is stored may be removed.
     fn add(
         &mut self,
-        service: ServiceView<'_>,
+        (registry, key): (&Registry, &ServiceKey),
         record: Option<&PrimaryRecord>,
         id: &str,
         row: &PendingRow,
     ) -> bool {
-        let key = service.key;
+        let service = registry.view(key);
         let no_overlay = Overlay::default();
         let overlay = service.overlays.and_then(|all| all.get(id)).unwrap_or(&no_overlay);
         let snapshot = service.entry.and_then(|entry| entry.snapshot.as_ref());
-        let is_listed = snapshot.is_some_and(|snapshot| snapshot.instances.get_by_id(id).is_some());
+        let is_listed = snapshot.is_some_and(|snapshot| snapshot.instances.get_by_id(id).is_some())
+            || instance_with_id(id).is_some_and(|instance| registry.last_known.is_saved(key, &instance));
         let client = ClientId::Address { address: address_of(id).into(), ephemeral: false };
         let persistent = service.entry.and_then(|entry| entry.publications.get(&client)?.instances.first());
         let mut has_any = false;
@@ -192,7 +194,7 @@ impl HealthChecks {
             visits += 1;
             let record = self.primaries.by_service.get(service).map(|local| &*local.record);
             let has_room = visits <= MAX_STEP_ITEMS && batch.services.len() < MAX_BATCH_SERVICES;
-            has_room.then(|| batch.add(registry.view(service), record, id, row))
+            has_room.then(|| batch.add((registry, service), record, id, row))
         });
         let rows = rows + batch.new_primaries.len();
         (batch.into_writes(self.date), rows)

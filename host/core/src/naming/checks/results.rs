@@ -109,7 +109,7 @@ impl HealthChecks {
             discount_baseline(verdict, subject.is_healthy());
         }
         let has_new_role = self.weigh_role(id, subject, verdict);
-        if self.checks_here(id) {
+        if self.checks_here(id) && !self.saved.contains(id) {
             self.track_warning(id, subject, verdict, check);
         }
         let has_passed = verdict.outcome.is_pass() && !is_baseline;
@@ -183,8 +183,10 @@ impl HealthChecks {
         }
         let is_healthy = new_health.unwrap_or_else(|| self.expected_health(subject));
         self.judge_alone((id, subject, check), (verdict, *is_silent), is_healthy);
-        self.update_facts(id, subject, check, is_healthy);
-        self.report_role(now, id, subject, check, is_healthy);
+        if !self.saved.contains(id) {
+            self.update_facts(id, subject, check, is_healthy);
+            self.report_role(now, id, subject, check, is_healthy);
+        }
         if self.cut_off_since.is_some() && !self.pending.is_empty() {
             self.deferred.add(id);
         }

@@ -239,5 +239,6 @@ impl HealthChecks {
         self.probes.get(id).is_some_and(|probe| {
             self.ring.owns(&probe.client) || self.primaries.surveys.includes(&probe.service, id)
         }) || self.sole_judge.targets.contains(&id)
+            || self.saved.contains(id)
     }
 }

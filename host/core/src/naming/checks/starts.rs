@@ -18,10 +18,13 @@ impl HealthChecks {
         if self.probes.get(id).is_some_and(|probe| probe.due > now) || self.stand_by(now, id) {
             return;
         }
-        let Some(subject) = self.subject(registry, id) else { return };
+        let Some(subject) = self.subject(registry, id) else { return self.end_saved_target(registry, id) };
         let check = self.resolve(subject);
         let has_no_check = check.checker.is_none();
         let is_disabled = !self.is_enabled(subject.service.key) || has_no_check;
+        if is_disabled && self.saved.contains(id) {
+            return self.end_saved_target(registry, id);
+        }
         let is_probed_here = !is_disabled && self.checks_here(id);
         self.review_mask(now, subject, is_probed_here);
         if !is_probed_here {
@@ -103,7 +106,10 @@ impl HealthChecks {
     /// Starts the probes and the requests for second opinions that were queued behind a concurrency limit.
     pub(super) fn start_queued(&mut self, now: Millis, registry: &Registry) {
         while let Some(id) = self.probes.next_waiting() {
-            let Some(subject) = self.subject(registry, id) else { continue };
+            let Some(subject) = self.subject(registry, id) else {
+                self.end_saved_target(registry, id);
+                continue;
+            };
             let check = self.resolve(subject);
             self.start_probe(now, registry, id, subject, subject.is_healthy(), &check);
             if let Some(state) = self.state(id) {

@@ -57,6 +57,9 @@ impl<'a> Subject<'a> {
 
 impl HealthChecks {
     pub(super) fn subject<'a>(&self, registry: &'a Registry, id: TargetId) -> Option<Subject<'a>> {
+        if self.saved.contains(id) {
+            return self.saved_subject(registry, id);
+        }
         let probe = self.probes.get(id)?;
         let (key, _) = registry.services.get_key_value(&probe.service)?;
         Subject::published_by(&probe.client, registry.view(key), probe.position)

@@ -48,7 +48,7 @@ impl HealthChecks {
     /// Adds a target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
     /// expect one primary it is immediate, because a new replica may have been registered as healthy.
     /// So it is for a registration under a check that holds back newcomers.
-    fn add_target(
+    pub(super) fn add_target(
         &mut self,
         now: Millis,
         client: &ClientId,
@@ -116,7 +116,7 @@ impl HealthChecks {
         }
     }
 
-    fn drop_target(&mut self, id: TargetId) {
+    pub(super) fn drop_target(&mut self, id: TargetId) {
         self.mark_surveyed(id);
         self.deferred.remove(id);
         self.sole_judge.targets.remove(&id);
@@ -350,7 +350,7 @@ impl HealthChecks {
         id: TargetId,
         has_new_check: bool,
     ) {
-        let Some(subject) = self.subject(registry, id) else { return };
+        let Some(subject) = self.subject(registry, id).filter(|_| !self.saved.contains(id)) else { return };
         let max_interval = self.resolve(subject).profile.max_interval;
         let outdated =
             self.probes.get(id).filter(|probe| has_new_check || probe.state.interval > max_interval);

@@ -2,9 +2,9 @@
 //! providers register again.
 //!
 //! They are listed for the [restart hold](crate::naming::NamingOptions::restart_hold). No client owns them,
-//! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
-//! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
-//! subscribers are notified.
+//! they are not replicated, and they do not count as registered. Their check can fail them. A registration
+//! replaces the matching instance and a deregistration removes it. The rest are removed when the hold ends,
+//! and subscribers are notified.
 //!
 //! A member restores them only if its initial load brings no data that were complete after they were saved,
 //! as when all members restart together, and discards them if a later load does. A deregistration removes one
@@ -153,8 +153,27 @@ impl LastKnownInstances {
     }
 
     pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.imported.instances(service).chain(self.saved_instances(service))
+    }
+
+    pub(in crate::naming) fn saved_instances(
+        &self,
+        service: &ServiceKey,
+    ) -> impl Iterator<Item = &Arc<Instance>> {
         let saved = self.saved().map(|lists| lists.services.get(service));
-        self.imported.instances(service).chain(saved.into_iter().flatten().flat_map(BTreeMap::values))
+        saved.into_iter().flatten().flat_map(BTreeMap::values)
+    }
+
+    /// Returns a saved instance, with the stored key of its service.
+    pub(in crate::naming) fn find_saved(
+        &self,
+        service: &ServiceKey,
+        key: &OwnedInstanceKey,
+    ) -> Option<(&ServiceKey, &Arc<Instance>)> {
+        self.saved().into_iter().find_map(|lists| {
+            let (service, all) = lists.services.get_key_value(service)?;
+            Some((service, all.get(key)?))
+        })
     }
 
     /// Removes and returns the saved and imported instances that a registration replaces.
@@ -320,7 +339,7 @@ impl Naming {
         }
         for (service, instances) in lists {
             let instances: Vec<_> = instances.into_iter().map(|one| self.as_saved(&service, one)).collect();
-            self.add_last_known(&service, |last_known| {
+            self.add_last_known(now, &service, |last_known| {
                 instances.into_iter().for_each(|instance| last_known.own.add(&service, instance));
             });
         }
@@ -339,7 +358,7 @@ impl Naming {
     }
 
     /// Derives the details of saved instances from their current check, for as many as one step handles.
-    pub(in crate::naming) fn review_last_known(&mut self) {
+    pub(in crate::naming) fn review_last_known(&mut self, now: Millis) {
         let mut handled = 0;
         while handled < MAX_STEP_ITEMS
             && let Some(service) = self.registry.last_known.to_review.pop_first()
@@ -354,13 +373,19 @@ impl Naming {
                     self.registry.last_known.saved_mut()[index].add(&service, reviewed);
                 }
             }
+            self.checks.follow_saved(now, &self.registry, &service);
             self.registry.invalidate_draft(&service);
             self.mark_changed(&service);
         }
     }
 
     /// Lists the instances of `service` that `add` adds, except those that are registered.
-    fn add_last_known(&mut self, service: &ServiceKey, add: impl FnOnce(&mut LastKnownInstances)) {
+    fn add_last_known(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        add: impl FnOnce(&mut LastKnownInstances),
+    ) {
         if self.is_ephemeral(service) == Some(false) {
             return;
         }
@@ -371,6 +396,7 @@ impl Naming {
                 self.registry.last_known.take_registered(client, service, instance);
             }
         }
+        self.checks.follow_saved(now, &self.registry, service);
         self.registry.invalidate_draft(service);
         self.mark_changed(service);
     }
@@ -422,7 +448,7 @@ impl Naming {
         for (service, instances) in page.lists {
             let instances = instances.into_iter().map(Arc::unwrap_or_clone);
             let instances: Vec<_> = instances.map(|one| self.as_saved(&service, one)).collect();
-            self.add_last_known(&service, |last_known| {
+            self.add_last_known(now, &service, |last_known| {
                 instances.into_iter().for_each(|instance| last_known.borrow(&service, instance));
             });
         }

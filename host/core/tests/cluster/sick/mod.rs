@@ -3,6 +3,7 @@
 
 mod isolation;
 mod overload;
+mod restart;
 mod sites;
 
 use crate::scripted::Network;
