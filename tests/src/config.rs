@@ -15,11 +15,11 @@ pub struct Config {
 impl Config {
     /// Returns the Nacos defaults, with loopback addresses.
     pub fn new() -> Self {
-        Self::default().text("http", "bind", "127.0.0.1:0").text("http", "context-path", "/nacos").text(
-            "node",
-            "address",
-            "127.0.0.1",
-        )
+        Self::default()
+            .text("http", "bind", "127.0.0.1:0")
+            .text("http", "context-path", "/nacos")
+            .text("node", "address", "127.0.0.1")
+            .text("access", "clients", "open")
     }
 
     /// Sets a key to TOML text.

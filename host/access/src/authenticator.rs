@@ -140,6 +140,10 @@ impl Authenticator for AccessControl {
         AnonymousAccess { clients: !inner.options.require_client_login, administration }
     }
 
+    fn is_open_by_default(&self) -> bool {
+        self.0.options.is_open_by_default
+    }
+
     fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>> {
         let inner = &*self.0;
         if let Some((signature, signed)) = credentials.signature {

@@ -57,6 +57,8 @@ pub const DEFAULT_ADMIN: &str = "nacos";
 pub struct AccessOptions {
     /// Whether clients must authenticate.
     pub require_client_login: bool,
+    /// Whether they need not only because the node listens on loopback.
+    pub is_open_by_default: bool,
     /// Whether anonymous remote callers may administer the cluster until an administrator exists.
     pub open_administration: bool,
     /// Lifetime of a login token. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`.
@@ -77,6 +79,7 @@ impl Default for AccessOptions {
     fn default() -> Self {
         Self {
             require_client_login: false,
+            is_open_by_default: false,
             open_administration: false,
             token_ttl: Duration::from_secs(18_000),
             bootstrap_password: None,

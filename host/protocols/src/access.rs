@@ -23,6 +23,8 @@ pub struct Credentials<'a> {
     pub signature: Option<(&'a str, SignedRequest<'a>)>,
     /// The source address.
     pub from: IpAddr,
+    /// Whether a proxy has forwarded the request from another machine.
+    pub is_forwarded: bool,
 }
 
 impl Credentials<'_> {
@@ -67,6 +69,12 @@ pub enum AccessDenied {
          then log in with `muster login`"
     )]
     NoAdministrator,
+    /// A proxy has forwarded an anonymous request to a node whose operator has not chosen to allow that.
+    #[error(
+        "this request comes from another machine through a proxy, and the node does not set access.clients: \
+         log in, or add `clients = \"login\"` or `clients = \"open\"` to the section [access] of its settings"
+    )]
+    AccessNotChosen,
     /// A web page of another origin sent a change.
     #[error(
         "a web page of another origin may not send this request; if a proxy serves the console, it must \
@@ -89,7 +97,7 @@ pub enum AccessDenied {
 impl HasReason for AccessDenied {
     fn reason(&self) -> Option<ErrorReason> {
         Some(match self {
-            Self::Unauthenticated => ErrorReason::Unauthenticated,
+            Self::Unauthenticated | Self::AccessNotChosen => ErrorReason::Unauthenticated,
             Self::InvalidToken | Self::InvalidSignature => ErrorReason::InvalidToken,
             Self::Expired => ErrorReason::Expired,
             Self::Forbidden => ErrorReason::Forbidden,
@@ -132,6 +140,7 @@ impl AccessDenied {
             Self::LoginThrottled(_)
             | Self::RateLimited(_)
             | Self::NoAdministrator
+            | Self::AccessNotChosen
             | Self::ForeignOrigin
             | Self::MissingConsoleHeader
             | Self::Unverifiable
@@ -142,7 +151,7 @@ impl AccessDenied {
     /// Returns the reason as a code for programs.
     pub(crate) const fn code(self) -> &'static str {
         match self {
-            Self::Unauthenticated => "unauthenticated",
+            Self::Unauthenticated | Self::AccessNotChosen => "unauthenticated",
             Self::InvalidToken | Self::InvalidSignature => "invalid-token",
             Self::Expired => "expired",
             Self::Forbidden => "forbidden",
@@ -161,6 +170,11 @@ impl AccessDenied {
 pub trait Authenticator: Send + Sync {
     /// Returns what anonymous local or remote callers may do.
     fn anonymous_access(&self, is_local: bool) -> AnonymousAccess;
+
+    /// Returns whether clients need no login only because the node listens on loopback.
+    fn is_open_by_default(&self) -> bool {
+        false
+    }
 
     /// Authenticates without waiting. Returns `None` if a password must be verified.
     fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>>;
@@ -206,6 +220,25 @@ pub trait Authenticator: Send + Sync {
     fn anonymous_denial(&self, requirement: AccessRequirement) -> AccessDenied;
 }
 
+/// Returns the anonymous access that remains for a request. A proxy must not open a node to the network, so
+/// a forwarded request needs a login unless the operator has chosen open access.
+pub(crate) fn limit_access(
+    authenticator: &dyn Authenticator,
+    is_forwarded: bool,
+    access: AnonymousAccess,
+) -> AnonymousAccess {
+    if is_forwarded && authenticator.is_open_by_default() { access.with_logins_required() } else { access }
+}
+
+/// Applies [`limit_access`] to a principal.
+pub(crate) fn limit_principal(
+    authenticator: &dyn Authenticator,
+    is_forwarded: bool,
+    principal: Principal,
+) -> Principal {
+    Principal { anonymous: limit_access(authenticator, is_forwarded, principal.anonymous), ..principal }
+}
+
 /// Authenticates a request and checks it against `requirement`, without waiting. Returns `None` if a password
 /// must be verified first.
 ///
@@ -219,7 +252,10 @@ pub(crate) fn try_authorize(
     is_local: impl Fn() -> bool,
     preview: impl FnOnce(Option<Lockout>),
 ) -> Option<Result<Principal, AccessDenied>> {
-    let remote = authenticator.anonymous_access(false);
+    let limit = |principal| limit_principal(authenticator, credentials.is_forwarded, principal);
+    let direct = authenticator.anonymous_access(false);
+    let remote = limit_access(authenticator, credentials.is_forwarded, direct);
+    let is_client_request = AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
     let local = authenticator.anonymous_access(true);
     // Evaluate `is_local` only if it affects the result.
     let use_local = !remote.satisfies(requirement) && local.satisfies(requirement) && is_local();
@@ -230,21 +266,21 @@ pub(crate) fn try_authorize(
         let needs_login = match requirement {
             // Only operators query members, and `muster status` must not list itself.
             AccessRequirement::Permission(_, ResourceKind::Members) => false,
-            _ => {
-                !(anonymous.with_logins_required().satisfies(requirement)
-                    || local.with_logins_required().satisfies(requirement) && is_local())
-            }
+            _ => is_client_request && !remote.with_logins_required().satisfies(requirement),
         };
         if needs_login {
             preview(lockout(authenticator, requirement, credentials, result.as_ref()));
         }
-        let principal = result.and_then(Result::ok).unwrap_or(Principal::anonymous(anonymous));
+        let principal = result.and_then(Result::ok).map_or(Principal::anonymous(anonymous), limit);
         request_trace::record_user(principal.name());
         return Some(Ok(principal));
     }
     if credentials.is_empty() {
         if matches!(requirement, AccessRequirement::Permission(_, kind) if kind.is_namespaced()) {
             preview(Some(Lockout::NoCredentials));
+        }
+        if direct.satisfies(requirement) {
+            return Some(Err(AccessDenied::AccessNotChosen));
         }
         return Some(Err(authenticator.anonymous_denial(requirement)));
     }
@@ -256,7 +292,7 @@ pub(crate) fn try_authorize(
             result = authenticator.authenticate_with_stale_data(token);
         }
     }
-    let is_client_request = AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
+    let result = result.map(limit);
     if is_client_request && credentials.signature.is_none() {
         preview(match &result {
             Ok(principal) => principal.unmet(requirement),
@@ -306,7 +342,10 @@ pub(crate) async fn authorize_request(
 ) -> Result<Principal, AccessDenied> {
     match try_authorize(authenticator, requirement, &credentials, is_local, preview) {
         Some(result) => result,
-        None => check_requirement(authenticator.authenticate(credentials).await, requirement),
+        None => {
+            let limit = |principal| limit_principal(authenticator, credentials.is_forwarded, principal);
+            check_requirement(authenticator.authenticate(credentials).await.map(limit), requirement)
+        }
     }
 }
 

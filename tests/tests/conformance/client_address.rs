@@ -1,5 +1,6 @@
 //! Client address resolution and detection of local callers.
 
+use muster_tests::login::{admin_password, bootstrap_admin};
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, encode, eventually, name};
@@ -26,6 +27,31 @@ fn forwarded_addresses_are_read_from_the_right_past_trusted_proxies() {
     assert_eq!(recorded_address(&node, &["192.0.2.7, 10.0.0.1"]), "10.0.0.1");
     let node = Node::with(Config::new().set("http", "proxies", r#"["loopback", "10.0.0.1"]"#));
     assert_eq!(recorded_address(&node, &["192.0.2.9, 192.0.2.7, 10.0.0.1"]), "192.0.2.7");
+}
+
+#[test]
+fn a_proxy_does_not_open_a_default_node_to_other_machines() {
+    const CONFIG: &str = "/nacos/v1/cs/configs?dataId=db&group=G";
+    let node = Node::with(Config::new().unset("access", "clients").set("http", "proxies", "[]"));
+    bootstrap_admin(&node);
+    node.post(format!("{CONFIG}&content=hush")).is(200, "true");
+    node.send(&Request::new("GET", CONFIG).header("X-Forwarded-For", "127.0.0.9")).is(200, "hush");
+    for (name, value) in [
+        ("X-Forwarded-For", "192.0.2.7, 127.0.0.1"),
+        ("X-Real-IP", "192.0.2.7"),
+        ("Forwarded", "for=192.0.2.7"),
+    ] {
+        let send = |method, target: &str| node.send(&Request::new(method, target).header(name, value));
+        for method in ["GET", "DELETE"] {
+            let refusal = send(method, CONFIG);
+            assert!(refusal.status == 403 && refusal.body.contains("clients = "), "{name}: {}", refusal.body);
+        }
+        assert_eq!(send("GET", "/nacos/v3/auth/session").data()["access"]["configs"]["read"], "none");
+        assert_eq!(send("POST", "/nacos/v1/auth/login?username=nacos&password=wrong").status, 403);
+        let login = format!("/nacos/v1/auth/login?username=nacos&password={}", encode(&admin_password()));
+        let token = send("POST", &login).json()["accessToken"].as_str().expect("a token").to_owned();
+        send("GET", &format!("{CONFIG}&accessToken={token}")).is(200, "hush");
+    }
 }
 
 /// Registers an unhealthy instance at `port` with an HTTP check, and waits until that check gets `status`.

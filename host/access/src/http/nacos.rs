@@ -97,7 +97,7 @@ async fn login(call: &Call<'_>) -> HttpResult {
         Err(error) => error,
     };
     let denial = error.denial();
-    if call.app.requires_client_login() || matches!(denial, AccessDenied::LoginThrottled(_)) {
+    if !call.principal.anonymous.clients || matches!(denial, AccessDenied::LoginThrottled(_)) {
         return Ok(reply::text(ApiError::from(denial).status(), error.to_string()));
     }
     token_reply(&LoginToken {

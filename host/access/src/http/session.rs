@@ -31,7 +31,7 @@ async fn log_in(call: &Call<'_>) -> HttpResult {
     let user = call.app.authenticate_password(name, password, call.client_ip()).await?;
     let (token, seconds) = call.app.start_session(&user).await?;
     let owner = call.app.authenticate_token(&token)?;
-    let mut reply = describe(call, &call.app.principal(owner.account, Some(owner.login)))?;
+    let mut reply = describe(call, &call.limit(call.app.principal(owner.account, Some(owner.login))))?;
     reply.headers_mut().extend(call.session_cookie(&token, seconds).map(|cookie| (SET_COOKIE, cookie)));
     Ok(reply)
 }
@@ -58,7 +58,7 @@ fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
     let permissions = principal.account.as_ref().map(|account| call.app.0.accounts.permissions_of(account));
     let providers = &call.app.0.options.providers;
     let mut reply = respond::<GetSession>(&Session {
-        auth_enabled: call.app.requires_client_login(),
+        auth_enabled: !principal.anonymous.clients,
         setup_required: !call.app.has_administrator(),
         user: principal.name().map(Into::into),
         administrator: principal.is_administrator(),

@@ -1,7 +1,7 @@
 //! The caller of an event route, whose permissions can change while a stream is open.
 
 use super::api::Call;
-use muster_core::access::{AccessRequirement, Principal};
+use muster_core::access::{AccessRequirement, AnonymousAccess, Principal};
 use muster_protocols::access::{Authenticator, Credentials};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,8 +28,10 @@ impl Viewer {
         let authenticator = call.app.authenticator.clone();
         let is_local = call.is_local();
         // The route's own permission may have been granted without what a local caller may do in addition.
-        let principal =
-            Principal { anonymous: authenticator.anonymous_access(is_local), ..call.principal.clone() };
+        let principal = call.limit(Principal {
+            anonymous: authenticator.anonymous_access(is_local),
+            ..call.principal.clone()
+        });
         let address = call.client_ip();
         let mut viewer = Self {
             principal,
@@ -45,8 +47,13 @@ impl Viewer {
     }
 
     fn is_valid(&self, token: &str) -> bool {
-        let credentials =
-            Credentials { token: Some(token), login: None, signature: None, from: self.address };
+        let credentials = Credentials {
+            token: Some(token),
+            login: None,
+            signature: None,
+            from: self.address,
+            is_forwarded: false,
+        };
         matches!(self.authenticator.try_authenticate(&credentials), Some(Ok(_)))
     }
 
@@ -62,7 +69,9 @@ impl Viewer {
             },
             None => self.principal.account.clone(),
         };
-        let anonymous = self.authenticator.anonymous_access(self.is_local);
+        // The access of clients follows from the settings and the request, which do not change.
+        let clients = self.principal.anonymous.clients;
+        let anonymous = AnonymousAccess { clients, ..self.authenticator.anonymous_access(self.is_local) };
         let is_same = anonymous == self.principal.anonymous
             && account.as_ref().map(Arc::as_ptr) == self.principal.account.as_ref().map(Arc::as_ptr);
         self.principal.account = account;

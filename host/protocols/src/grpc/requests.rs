@@ -202,7 +202,9 @@ async fn authorize(
     let bearer = || header("Authorization")?.strip_prefix("Bearer ");
     let token = bearer().or_else(|| header("accessToken")).map(str::trim);
     let login = if token.is_none() { header("username").zip(header("password")) } else { None };
-    let credentials = Credentials { token, login, signature: None, from: connection.remote.ip() };
+    let is_forwarded = connection.is_forwarded.load(std::sync::atomic::Ordering::Relaxed);
+    let credentials =
+        Credentials { token, login, signature: None, from: connection.remote.ip(), is_forwarded };
     authorize_request(
         &**authenticator,
         requirement,

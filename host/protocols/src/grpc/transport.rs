@@ -198,6 +198,9 @@ impl<'a> GrpcTransport<'a> {
                 reservation.clone(),
             )
         };
+        if crate::http::is_forwarded(request.headers()) {
+            self.connection.is_forwarded.store(true, Ordering::Relaxed);
+        }
         let status = match request.uri().path() {
             UNARY_PATH => {
                 let trace = self.start_trace(&request);

@@ -149,7 +149,12 @@ impl HttpRequest<'_> {
         let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));
         let principal = self.authenticator.authenticate(credentials).await.unwrap_or_else(anonymous);
         request_trace::record_user(principal.name());
-        Ok(principal)
+        Ok(self.limit(principal))
+    }
+
+    /// Removes the anonymous access that this request lacks because a proxy has forwarded it.
+    pub fn limit(&self, principal: Principal) -> Principal {
+        access::limit_principal(&**self.authenticator, super::is_forwarded(&self.head.headers), principal)
     }
 
     fn authorization(&self, requirement: AccessRequirement) -> Result<AuthorizationHeader<'_>, AccessDenied> {

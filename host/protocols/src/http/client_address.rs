@@ -1,6 +1,6 @@
 //! Determines the address of a client that may be behind proxies.
 
-use http::header::{HeaderMap, HeaderName, HeaderValue, VIA};
+use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue, VIA};
 use muster_base::self_connections;
 use muster_core::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
@@ -30,6 +30,23 @@ pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &Target
         client = hop;
     }
     client
+}
+
+/// Returns whether a forwarding header names anything but this machine, whoever has written it.
+pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
+    let entries = |name| {
+        let lines = headers.get_all(name).into_iter();
+        lines
+            .flat_map(|line| line.as_bytes().split(|byte| matches!(byte, b',' | b';')))
+            .map(<[u8]>::trim_ascii)
+    };
+    let clients = entries(FORWARDED).filter_map(|pair| {
+        let (_, value) = pair.split_at_checked(4).filter(|(name, _)| name.eq_ignore_ascii_case(b"for="))?;
+        Some(value.strip_prefix(b"\"").and_then(|value| value.strip_suffix(b"\"")).unwrap_or(value))
+    });
+    let mut all =
+        entries(FORWARDED_FOR).chain(entries(REAL_IP)).chain(clients).filter(|entry| !entry.is_empty());
+    all.any(|entry| !parse_address(entry).is_some_and(|address| address.is_loopback()))
 }
 
 /// Parses an address with or without brackets and a port.
@@ -109,6 +126,22 @@ mod tests {
         let (forged, real) = (("x-forwarded-for", &b"10.2.2.2"[..]), ("x-real-ip", &b"10.3.3.3"[..]));
         assert_eq!(client("::1", &[forged, real, ("x-forwarded-for", b"10.1.1.1")], &proxies), "10.1.1.1");
         assert_eq!(client("::1", &[real], &proxies), "10.3.3.3");
+    }
+
+    #[test]
+    fn any_entry_other_than_loopback_makes_a_request_forwarded() {
+        for (name, value, expected) in [
+            ("x-forwarded-for", "127.0.0.1, ::1,", false),
+            ("x-forwarded-for", "10.1.1.1, 127.0.0.1", true),
+            ("x-forwarded-for", "unknown", true),
+            ("x-real-ip", "10.1.1.1", true),
+            ("forwarded", r#"for="[::1]:80";by=10.1.1.1;proto=https"#, false),
+            ("forwarded", r#"for=127.0.0.1, proto=https; For="[fd00::1]""#, true),
+            ("forwarded", "for=_hidden", true),
+        ] {
+            let headers = [(HeaderName::from_static(name), HeaderValue::from_static(value))];
+            assert_eq!(is_forwarded(&headers.into_iter().collect()), expected, "{name}: {value}");
+        }
     }
 
     #[test]

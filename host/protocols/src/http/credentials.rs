@@ -3,6 +3,7 @@
 //! Source: Nacos `HttpIdentityContextBuilder`.
 
 use super::browser;
+use super::client_address::is_forwarded;
 use super::header::header_text;
 use super::params::Params;
 use crate::access::{AccessDenied, Authenticator, Credentials};
@@ -86,7 +87,7 @@ impl<'a> AuthorizationHeader<'a> {
         let signature = self.signature.map(|signature| (signature, signed));
         // The address is needed only for login throttling.
         let from = if login.is_none() { IpAddr::from([0, 0, 0, 0]) } else { from() };
-        Credentials { token, login, signature, from }
+        Credentials { token, login, signature, from, is_forwarded: is_forwarded(&head.headers) }
     }
 }
 

@@ -31,7 +31,7 @@ pub use auditor::{Auditor, Unchanged};
 pub use body_reader::BodyReader;
 pub use browser::{accepts_gzip, is_foreign, wants_gzip};
 pub use call::{HttpCall, HttpRequest, agent};
-pub(crate) use client_address::parse_address;
+pub(crate) use client_address::{is_forwarded, parse_address};
 pub use error::{ApiError, ErrorFormat};
 pub use frontend::{FallbackHandler, HttpFrontend, RequestFilter};
 pub use header::header_text;

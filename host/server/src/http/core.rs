@@ -139,7 +139,7 @@ pub(super) fn state(call: &HttpCall<'_, CoreApi>) -> ServerState {
     let mode = if call.app.members.len() <= 1 { "standalone" } else { "cluster" };
     ServerState {
         auth_admin_request: (!call.app.access.has_administrator()).to_string(),
-        auth_enabled: call.app.access.requires_client_login().to_string(),
+        auth_enabled: (!call.principal.anonymous.clients).to_string(),
         auth_system_type: "nacos".into(),
         config_retention_days: call.app.history_days.to_string(),
         function_mode: None,

@@ -132,6 +132,7 @@ pub(super) fn access(
     let directory = settings.node.data_dir.clone();
     let options = muster_access::AccessOptions {
         require_client_login: settings.access.clients == AccessMode::Login,
+        is_open_by_default: !settings.access.is_clients_set,
         open_administration: settings.access.administration == AccessMode::Open,
         token_ttl: settings.access.token_ttl,
         bootstrap_password: bootstrap_password(settings, secrets)?,

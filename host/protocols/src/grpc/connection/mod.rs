@@ -93,6 +93,8 @@ pub struct Connection {
     pub tls: AtomicBool,
     /// Whether a trusted proxy opened it for another program.
     pub(super) is_from_proxy: AtomicBool,
+    /// Whether a request has had a header that names a client on another machine.
+    pub(super) is_forwarded: AtomicBool,
     /// Whether messages on its stream may be compressed.
     pub(super) uses_gzip: AtomicBool,
     list_times: Mutex<ListTimes>,
@@ -128,6 +130,7 @@ impl Connection {
             since: now,
             tls: AtomicBool::new(false),
             is_from_proxy: AtomicBool::new(false),
+            is_forwarded: AtomicBool::new(false),
             uses_gzip: AtomicBool::new(false),
             list_times: Mutex::default(),
             stated_ip: OnceLock::new(),

@@ -260,7 +260,11 @@ impl HttpFrontend {
     /// An anonymous caller is still asked to authenticate, upon which the local CLI signs with the key file.
     fn denial(&self, denied: AccessDenied, route: &Route, input: (&Params<'_>, &[u8])) -> ApiError {
         match self.status.not_loaded_error() {
-            Some(reason) if denied != AccessDenied::Unauthenticated => ApiError::unavailable(&reason),
+            Some(reason)
+                if !matches!(denied, AccessDenied::Unauthenticated | AccessDenied::AccessNotChosen) =>
+            {
+                ApiError::unavailable(&reason)
+            }
             _ => unmet(denied, route.requirement, input),
         }
     }
@@ -318,7 +322,13 @@ impl HttpFrontend {
         input: (&Params<'_>, &[u8]),
     ) -> Option<Result<Principal, ApiError>> {
         if routed.route.requirement == AccessRequirement::Public {
-            return Some(Ok(Principal::anonymous(self.authenticator.anonymous_access(false))));
+            let anonymous = self.authenticator.anonymous_access(false);
+            let is_forwarded = super::is_forwarded(&routed.head.headers);
+            return Some(Ok(Principal::anonymous(access::limit_access(
+                &*self.authenticator,
+                is_forwarded,
+                anonymous,
+            ))));
         }
         let authorization = match self.authorization(routed) {
             Ok(authorization) => authorization,
