@@ -136,8 +136,11 @@ impl Authenticator for AccessControl {
 
     fn anonymous_access(&self, is_local: bool) -> AnonymousAccess {
         let inner = &*self.0;
-        let administration = !inner.accounts.has_administrator() && (is_local || self.is_admin_open());
-        AnonymousAccess { clients: !inner.options.require_client_login, administration }
+        let clients = !inner.options.require_client_login;
+        // The audit log and backups would show a local caller what the logins protect. The CLI has its key.
+        let is_trusted = is_local && clients;
+        let administration = !inner.accounts.has_administrator() && (is_trusted || self.is_admin_open());
+        AnonymousAccess { clients, administration }
     }
 
     fn is_open_by_default(&self) -> bool {

@@ -63,7 +63,7 @@ pub enum AccessDenied {
     /// The address exceeded its rate limit, in requests per second.
     #[error("Tps Flow restricted: more than {0} requests a second from one address")]
     RateLimited(NonZeroU32),
-    /// The request is remote, and the cluster has no administrator yet.
+    /// The request needs an administrator, and the cluster has none yet.
     #[error(
         "this cluster has no administrator yet: run `muster access bootstrap` on a member's machine, \
          then log in with `muster login`"

@@ -69,6 +69,15 @@ fn open_by_default_new_node_allows_only_local_administration() {
 }
 
 #[test]
+fn new_node_with_logins_shows_a_local_caller_nothing_without_credentials() {
+    let fresh = Node::with(Config::new().text("access", "clients", "login"));
+    for path in [USERS, "/nacos/v3/admin/muster/audit", "/nacos/v3/admin/muster/backup"] {
+        let reply = fresh.get(path);
+        assert!(reply.status == 403 && reply.body.contains("no administrator yet"), "{path}: {}", reply.body);
+    }
+}
+
+#[test]
 fn every_item_of_a_batch_is_authorized() {
     let admin = UserSession::admin(node());
     let target = |tenant: &str| format!("/nacos/v1/cs/configs?dataId=batch&group=G&tenant={tenant}");

@@ -61,7 +61,7 @@ pub enum ErrorReason {
     Throttled { seconds: u64 },
     /// The address has exceeded its rate limit.
     RateLimited,
-    /// The request is remote, and the cluster has no administrator yet.
+    /// The request is remote or clients must log in, and the cluster has no administrator yet.
     NoAdministrator,
     /// A web page of another origin sent a change.
     ForeignOrigin,
