@@ -94,7 +94,11 @@ impl AccessControl {
         short_names.dedup();
 
         let asked_at = self.0.clock.date();
-        let reason = match directory.gate.call(directory.find_again(&check.id, &names, &short_names)).await {
+        let reason = match directory
+            .gate
+            .call(directory.find_again(&check.id, &names, &short_names, asked_at))
+            .await
+        {
             Ok(Presence::Present(person)) => {
                 let groups = self.rows_of(&person, &check.groups);
                 if !groups.is_empty() {
@@ -105,7 +109,7 @@ impl AccessControl {
                 }
                 "is no longer in a group that has a role"
             }
-            Ok(Presence::Disabled) => "is disabled in the directory",
+            Ok(Presence::Disabled) => "is disabled in the directory, or has expired",
             Ok(Presence::Gone) => "is no longer in the directory",
             Err(error) => {
                 return accounts.open_logins.lock().record_failure(&check, asked_at, error.to_string());

@@ -141,8 +141,9 @@ impl AccessControl {
         let mut charge = PendingCharge { access: self, attempt: Some(attempt) };
         let changes = inner.accounts.change_count();
         let short_names = self.short_group_names();
-        let result =
-            turn.run(directory.look_up(name, Some(password), &short_names, &mut Steps::default())).await;
+        let result = turn
+            .run(directory.look_up(name, Some(password), &short_names, verified, &mut Steps::default()))
+            .await;
         // An outage is no guess, and a wrong password counts once, however often it is repeated.
         if !matches!(result, Err(ProviderError::Refused(_))) || logins.rejected.contains_key(&attempt) {
             charge.attempt = None;

@@ -55,7 +55,10 @@ async fn test(call: &Call<'_>) -> Result<ProviderTest, ApiError> {
         ("ldap", _, Some(ldap), Some(name)) => {
             let name = ldap.without_domain(name.strip_prefix("ldap:").unwrap_or(&name));
             let password = password.as_ref().map(|password| &*password.0);
-            let person = ldap.gate.call(ldap.look_up(name, password, &short_names, &mut steps)).await;
+            let person = ldap
+                .gate
+                .call(ldap.look_up(name, password, &short_names, call.app.0.clock.date(), &mut steps))
+                .await;
             person.map(|person| test_roles(call.app, &person, &mut steps).err())
         }
         ("oidc" | "ldap", ..) => {

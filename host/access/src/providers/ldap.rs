@@ -14,6 +14,7 @@ use http::Uri;
 use ldap3::controls::{Control, RawControl};
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, StdStream};
 use muster_client::{Tls, connect_tcp};
+use muster_core::Millis;
 use muster_core::access::Provider;
 use muster_settings::LdapSettings;
 use muster_settings::plugin_secrets::SecretStore;
@@ -40,6 +41,7 @@ const SEVERAL_ENTRIES: &str = "several entries match; narrow base or user-filter
 /// What the directory says of a person who has logged in before.
 pub(crate) enum Presence {
     Present(Box<Person>),
+    /// The account is disabled, or has expired.
     Disabled,
     /// The entry was deleted, or `base` and `user-filter` no longer cover it.
     Gone,
@@ -89,10 +91,11 @@ impl LdapClient {
         name: &str,
         password: Option<&str>,
         short_names: &[String],
+        date: Millis,
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
         let requests = async |ldap: &mut Ldap, steps: &mut Steps| {
-            self.find_person(ldap, name, password, short_names, steps).await
+            self.find_person(ldap, name, password, short_names, date, steps).await
         };
         self.converse(steps, requests).await
     }
@@ -106,13 +109,14 @@ impl LdapClient {
         id: &str,
         names: &[&str],
         short_names: &[String],
+        date: Millis,
     ) -> Result<Presence, ProviderError> {
         let LdapSettings { base, group_base, .. } = &self.settings;
         let requests = async |ldap: &mut Ldap, _: &mut Steps| {
             let Some(entry) = self.find_by_id(ldap, id, names).await? else {
                 return ensure_readable(ldap, base, "base").await.map(|()| Presence::Gone);
             };
-            if is_disabled(&entry) {
+            if is_disabled(&entry, date) {
                 return Ok(Presence::Disabled);
             }
             let person = self.with_groups(ldap, &entry, None, short_names).await?;
@@ -293,6 +297,7 @@ impl LdapClient {
         typed: &str,
         password: Option<&str>,
         short_names: &[String],
+        date: Millis,
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
         steps.begin("search");
@@ -305,8 +310,8 @@ impl LdapClient {
         };
         self.name_of(entry)?;
         // Not every server refuses the bind of such an account.
-        if is_disabled(entry) {
-            return Err(Refused(format!("{} is disabled", quote(&entry.dn))));
+        if is_disabled(entry, date) {
+            return Err(Refused(format!("{} is disabled or has expired", quote(&entry.dn))));
         }
         steps.pass(format!("{}, with the identifier {}", quote(&entry.dn), quote(&id_of(entry))));
         if let Some(password) = password {
@@ -367,8 +372,8 @@ fn id_of(entry: &SearchEntry) -> String {
     uuid.or_else(|| format_guid(bytes(entry, "objectGUID")?)).unwrap_or_else(|| entry.dn.clone())
 }
 
-fn is_disabled(entry: &SearchEntry) -> bool {
-    LOCK_ATTRIBUTES.iter().any(|name| values(entry, name).any(|value| disables(name, value)))
+fn is_disabled(entry: &SearchEntry, date: Millis) -> bool {
+    LOCK_ATTRIBUTES.iter().any(|name| values(entry, name).any(|value| disables(name, value, date)))
 }
 
 /// Fails unless the server returns the entry `base`. Otherwise it may also hide what is below.

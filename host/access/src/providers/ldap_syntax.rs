@@ -1,6 +1,8 @@
 //! LDAP's filters, distinguished names and binary values.
 
+use jiff::Timestamp;
 use ldap3::ldap_escape;
+use muster_core::Millis;
 
 /// Replaces `{name}` and `{dn}` in a filter with escaped values, which are not searched for
 /// placeholders in turn.
@@ -75,21 +77,46 @@ pub(super) fn format_guid(bytes: &[u8]) -> Option<String> {
     Some([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-"))
 }
 
-/// The attributes that can disable an account, for [`disables`].
-pub(super) const LOCK_ATTRIBUTES: [&str; 3] = ["userAccountControl", "pwdAccountLockedTime", "nsAccountLock"];
+/// The attributes that can disable an account or end it, for [`disables`].
+pub(super) const LOCK_ATTRIBUTES: [&str; 7] = [
+    "userAccountControl",
+    "pwdAccountLockedTime",
+    "nsAccountLock",
+    "msDS-UserAccountDisabled",
+    "accountExpires",
+    "pwdEndTime",
+    "krbPrincipalExpiration",
+];
 
-/// Returns whether a value says that an administrator has disabled the account. A lockout after wrong
-/// passwords does not, because anyone can cause one.
-pub(super) fn disables(attribute: &str, value: &str) -> bool {
+/// Returns whether a value says that an administrator has disabled the account, or that it has expired by
+/// `date`. A lockout after wrong passwords does not, because anyone can cause one.
+pub(super) fn disables(attribute: &str, value: &str, date: Millis) -> bool {
     /// Source: Active Directory's `ADS_UF_ACCOUNTDISABLE`.
     const ACCOUNT_DISABLE: i64 = 2;
+    /// The milliseconds from the year 1601 to the Unix epoch.
+    const WINDOWS_EPOCH: u64 = 11_644_473_600_000;
     match attribute {
         "userAccountControl" => value.parse::<i64>().is_ok_and(|flags| flags & ACCOUNT_DISABLE != 0),
         // The year 0 marks a permanent lock (draft-behera-ldap-password-policy, 5.3.3).
         "pwdAccountLockedTime" => value.starts_with("00000101"),
-        "nsAccountLock" => value.eq_ignore_ascii_case("true"),
+        "nsAccountLock" | "msDS-UserAccountDisabled" => value.eq_ignore_ascii_case("true"),
+        // It counts units of 100 ns. Both 0 and the largest value mean never.
+        "accountExpires" => {
+            value.parse::<u64>().is_ok_and(|end| end != 0 && end / 10_000 <= date.0 + WINDOWS_EPOCH)
+        }
+        "pwdEndTime" | "krbPrincipalExpiration" => {
+            generalized_time(value).is_some_and(|end| i128::from(end.as_millisecond()) <= date.0.into())
+        }
         _ => false,
     }
+}
+
+/// Parses a Generalized Time (RFC 4517, 3.3.13) without its fraction. Minutes and seconds are optional.
+fn generalized_time(text: &str) -> Option<Timestamp> {
+    let (time, zone) = text.split_at(text.find(['Z', '+', '-'])?);
+    let digits = time.split(['.', ',']).next()?;
+    let zone = if zone == "Z" { "+0000" } else { zone };
+    Timestamp::strptime("%Y%m%d%H%M%S%z", format!("{digits:0<14}{zone:0<5}")).ok()
 }
 
 /// Returns whether a password policy response has the error `changeAfterReset`
@@ -129,10 +156,24 @@ mod tests {
     }
 
     #[test]
-    fn only_an_administrator_disables_an_account() {
-        let values = [["514", "528"], ["000001010000Z", "20270105120000Z"], ["TRUE", "false"]];
-        for (attribute, values) in LOCK_ATTRIBUTES.into_iter().zip(values) {
-            assert_eq!(values.map(|value| disables(attribute, value)), [true, false], "{attribute}");
+    fn only_an_administrator_or_an_end_date_disables_an_account() {
+        // 2027-01-01 12:00:00 UTC.
+        let date = Millis(1_798_804_800_000);
+        let values: [(&[&str], &[&str]); 7] = [
+            (&["514"], &["528"]),
+            (&["000001010000Z"], &["20260105120000Z"]),
+            (&["TRUE"], &["false"]),
+            (&["TRUE"], &["FALSE"]),
+            (&["134432784000000000"], &["134432784010000000", "0", "9223372036854775807"]),
+            (
+                &["20270101120000Z", "2027010112Z", "20270101200000.5+0800"],
+                &["20270101120001Z", "2027010112-01"],
+            ),
+            (&["202701010000Z"], &["99991231235959Z", "never"]),
+        ];
+        for (attribute, (ended, valid)) in LOCK_ATTRIBUTES.into_iter().zip(values) {
+            assert!(ended.iter().all(|value| disables(attribute, value, date)), "{attribute}");
+            assert!(!valid.iter().any(|value| disables(attribute, value, date)), "{attribute}");
         }
     }
 
