@@ -1,6 +1,6 @@
 //! A mock OpenID Connect provider on loopback, which can issue wrong ID tokens.
 //!
-//! It checks the client's secret, redirect URI and PKCE verifier, and accepts a code once. Its codes and access tokens
+//! It checks the client's secret, redirect URI and PKCE verifier, and accepts a code or refresh token once. Its codes and access tokens
 //! contain [`MARKER`], so a node that logs one fails the run.
 
 use crate::secrets::MARKER;
@@ -108,6 +108,10 @@ struct State {
     codes: HashMap<String, (HashMap<String, String>, Identity)>,
     /// By `Authorization` header.
     user_info: HashMap<String, Value>,
+    /// The `sub` of each refresh token that was not used yet.
+    refresh_tokens: HashMap<String, Value>,
+    renewals: usize,
+    loses_answers: bool,
 }
 
 impl State {
@@ -132,6 +136,13 @@ impl State {
     }
 
     fn redeem(&mut self, authorization: &str, form: &HashMap<String, String>) -> Option<Value> {
+        if let Some(token) = form.get("refresh_token") {
+            let person = self.refresh_tokens.remove(token)?;
+            self.renewals += 1;
+            return Some(
+                json!({"access_token": name(MARKER), "refresh_token": self.issue_refresh_token(person)}),
+            );
+        }
         let (request, identity) = self.codes.remove(form.get("code")?)?;
         let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, form.get("code_verifier")?.as_bytes()));
         let is_valid = authorization
@@ -146,7 +157,17 @@ impl State {
         fields.retain(|_, value| !value.is_null());
         let (id_token, access_token) = (self.key.token(&claims, identity.signature), name(MARKER));
         self.user_info.insert(format!("Bearer {access_token}"), identity.user_info);
-        is_valid.then(|| json!({"token_type": "Bearer", "access_token": access_token, "id_token": id_token}))
+        let refresh_token = self.issue_refresh_token(claims["sub"].clone());
+        is_valid.then(|| {
+            json!({"token_type": "Bearer", "access_token": access_token,
+"id_token": id_token, "refresh_token": refresh_token})
+        })
+    }
+
+    fn issue_refresh_token(&mut self, person: Value) -> String {
+        let token = name(MARKER);
+        self.refresh_tokens.insert(token.clone(), person);
+        token
     }
 }
 
@@ -171,6 +192,9 @@ impl Provider {
             is_down: false,
             codes: HashMap::new(),
             user_info: HashMap::new(),
+            refresh_tokens: HashMap::new(),
+            renewals: 0,
+            loses_answers: false,
         }));
         let weak = Arc::downgrade(&state);
         std::thread::spawn(move || {
@@ -206,6 +230,21 @@ impl Provider {
         let callback = format!("{}?code={code}&state={}", request["redirect_uri"], encode(&request["state"]));
         self.state().codes.insert(code, (request, identity));
         callback
+    }
+
+    /// Revokes the refresh tokens of a person.
+    pub fn remove(&self, identity: &Identity) {
+        self.state().refresh_tokens.retain(|_, person| *person != identity.claims["sub"]);
+    }
+
+    /// Sets whether it redeems refresh tokens without sending the next one.
+    pub fn set_loses_answers(&self, loses_answers: bool) {
+        self.state().loses_answers = loses_answers;
+    }
+
+    /// Returns the number of refresh tokens that were redeemed.
+    pub fn renewals(&self) -> usize {
+        self.state().renewals
     }
 
     /// Replaces the signing key.
@@ -247,6 +286,9 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
         return Ok(());
     }
     let response = state.respond(target, header("authorization"), &body);
+    if state.loses_answers && body.contains("refresh_token") {
+        return Ok(());
+    }
     let (status, json) = response.map_or((400, json!({"error": "invalid_grant"})), |json| (200, json));
     let text = json.to_string();
     let headers =

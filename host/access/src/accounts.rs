@@ -8,7 +8,8 @@ use muster_core::Millis;
 use muster_core::access::REVOCATION_PREFIX;
 use muster_core::access::{
     ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, KnownLogin, Login,
-    Membership, OpenLogins, Permission, PermissionSet, RedactedString, Role, User, account_by_id, is_group,
+    Membership, OpenLogins, Permission, PermissionSet, RedactedString, RefreshGrant, RefreshGrants, Role,
+    User, account_by_id, is_group,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
@@ -48,6 +49,16 @@ pub(crate) fn membership_name(membership: &Membership) -> String {
 
 fn parse_membership(name: &str) -> Option<Membership> {
     serde_json::from_str(name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix("groups:")?).ok()
+}
+
+/// Returns the name under which an encrypted refresh token is stored.
+pub(crate) fn grant_name(grant: &RefreshGrant) -> String {
+    // Serializing strings and numbers cannot fail.
+    format!("{REVOCATION_PREFIX}refresh:{}", serde_json::to_string(grant).unwrap_or_default())
+}
+
+fn parse_grant(name: &str) -> Option<RefreshGrant> {
+    serde_json::from_str(name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix("refresh:")?).ok()
 }
 
 /// A user and its effective permissions.
@@ -104,6 +115,10 @@ pub struct AccountIndex {
     pub(crate) logins: RwLock<BTreeSet<KnownLogin>>,
     /// Has the rows that [`membership_name`] names.
     pub(crate) open_logins: Mutex<OpenLogins>,
+    /// Has the rows that [`grant_name`] names.
+    pub(crate) refresh_grants: Mutex<RefreshGrants>,
+    /// Notified when a grant waits to be stored.
+    pub(crate) grant_added: Notify,
     token_key: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     has_administrator: AtomicBool,
@@ -200,8 +215,11 @@ impl AccountIndex {
         }
     }
 
-    /// Adds a revocation, a known login or a membership that `expires`, or removes it.
+    /// Adds a revocation, a known login, a membership or a refresh token that `expires`, or removes it.
     pub(crate) fn put_revocation(&self, name: &str, expires: Option<Millis>) {
+        if let Some(grant) = parse_grant(name) {
+            return self.refresh_grants.lock().follow_row(grant, expires.is_some());
+        }
         if let Some(row) = parse_membership(name) {
             return match expires {
                 Some(_) => self.open_logins.lock().insert_row(row),

@@ -117,12 +117,18 @@ impl AccessControl {
         };
         let at = self.0.clock.date();
         let dismissal = Dismissal { id: check.id.clone(), account: check.account.clone(), at, reason };
-        tracing::info!(target: "muster::audit", account = check.account, reason, "ended the logins");
-        for name in self.logout_names(&dismissal) {
-            accounts.put_revocation(&logout_name(&name, at), Some(at + LONGEST_LOGIN));
-        }
+        self.dismiss_locally(&dismissal);
         accounts.open_logins.lock().record_dismissal(&check, dismissal);
         accounts.invalidate_caches();
+    }
+
+    /// Ends a person's logins on this member.
+    pub(crate) fn dismiss_locally(&self, dismissal: &Dismissal) {
+        let Dismissal { account, at, reason, .. } = dismissal;
+        tracing::info!(target: "muster::audit", account, reason, "ended the logins");
+        for name in self.logout_names(dismissal) {
+            self.0.accounts.put_revocation(&logout_name(&name, *at), Some(*at + LONGEST_LOGIN));
+        }
     }
 
     /// Returns the identifier as an account, and the account itself unless someone else has that name now.
@@ -160,7 +166,8 @@ impl AccessControl {
         Ok(())
     }
 
-    async fn save_dismissal(&self, dismissal: &Dismissal) -> Result<(), AccessError> {
+    /// Ends a person's logins on all members.
+    pub(crate) async fn save_dismissal(&self, dismissal: &Dismissal) -> Result<(), AccessError> {
         let Dismissal { account, at, reason, .. } = dismissal;
         for name in self.logout_names(dismissal) {
             self.revoke(logout_name(&name, *at), *at + LONGEST_LOGIN).await?;

@@ -2,7 +2,8 @@
 //!
 //! A token names the groups that had a role, and their current roles are looked up when it
 //! is used. So a change in Muster applies at once, and a change at an OIDC provider at the next login.
-//! The groups of an LDAP login are replaced by later ones; see `directory_checks`.
+//! The groups of an LDAP login are replaced by later ones; see `directory_checks`. An OIDC login ends when
+//! the provider no longer accepts the person; see `oidc_checks`.
 
 use crate::AccessControl;
 use crate::passwords::is_locked;

@@ -21,6 +21,7 @@ mod known_logins;
 mod migration;
 mod monitor;
 mod nacos_tokens;
+mod oidc_checks;
 mod passwords;
 pub mod providers;
 mod renewals;

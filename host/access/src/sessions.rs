@@ -55,7 +55,7 @@ impl AccessControl {
         self.replicate(name, expires, obsolete).await
     }
 
-    /// Stores a revocation, a known login or a membership, and removes the `obsolete` ones.
+    /// Stores a revocation, a known login, a membership or a refresh token, and removes the `obsolete` ones.
     pub(crate) async fn replicate(
         &self,
         name: String,

@@ -203,6 +203,8 @@ impl AccessControl {
         let access = self.clone();
         tasks.spawn("open-logins", |stop| access.check_open_logins(stop));
         let access = self.clone();
+        tasks.spawn("oidc-logins", |stop| access.check_oidc_logins(stop));
+        let access = self.clone();
         let providers = self.0.options.providers.clone();
         tasks.spawn("identity-providers", |stop| providers.watch(move || access.short_group_names(), stop));
     }

@@ -1,11 +1,12 @@
 //! Logins through an OpenID Connect provider.
 
+use muster_tests::clock::FakeClock;
 use muster_tests::login::{UserSession, admin_password, cli, log_in, run_cli, start_with_auth};
 use muster_tests::oidc::{Identity, Provider, Signature, parameters};
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::secrets::MARKER;
 use muster_tests::wait::{ensure, now_ms};
-use muster_tests::{Config, Node, Reply, Request, encode, eventually};
+use muster_tests::{Config, Node, Reply, Request, encode, eventually, never};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::time::Duration;
@@ -57,9 +58,13 @@ impl Site {
 
     /// `settings` continue the section `[access.oidc]`.
     fn with(settings: &str) -> Self {
+        Self::on(Config::new(), settings)
+    }
+
+    fn on(config: Config, settings: &str) -> Self {
         let provider = Provider::start();
         // The harness fails the run if a line has a code, an access token or the client's secret.
-        let config = Config::new().env("MUSTER_LOG", "debug").set("log", "access", "true");
+        let config = config.env("MUSTER_LOG", "debug").set("log", "access", "true");
         let node = start_with_auth(config.append(&(provider.settings(CONSOLE) + settings)));
         UserSession::admin(&node).grant("developers", "oidc-group:dev", &[("dev:*:*", "rw")]);
         Self { node, provider }
@@ -383,4 +388,49 @@ fn the_cli_logs_in_with_a_code_that_only_it_can_redeem() {
         "{me}"
     );
     assert!(!site.node.log().contains(code));
+}
+
+#[test]
+fn a_removed_account_loses_its_logins_also_after_a_restart_and_an_outage() {
+    let clock = FakeClock::new();
+    let mut site = Site::on(clock.apply(Config::new()), "");
+    let logins = [dana(), Identity::new("lee", &["dev"])].map(|person| site.log_in(person));
+    let users = |site: &Site| logins.each_ref().map(|login| site.user(login));
+    let backup =
+        |site: &Site| UserSession::admin(&site.node).send("GET", "/nacos/v3/admin/muster/backup").body;
+    clock.set_offset(300);
+    eventually(DEADLINE, || ensure(site.provider.renewals() == 2, || "no renewal".to_owned()));
+    site.provider.set_down(true);
+    site.provider.remove(&dana());
+    clock.set_offset(600);
+    eventually(DEADLINE, || ensure(site.node.log().contains("cannot reach"), || site.node.log()));
+    never(Duration::from_secs(3), || {
+        ensure(users(&site) == ["oidc:dana", "oidc:lee"], || "logged out".to_owned())
+    });
+    let stored = backup(&site);
+    assert!(stored.contains("logout:refresh:") && !stored.contains(MARKER), "{stored}");
+
+    site.node.kill();
+    site.provider.set_down(false);
+    site.node.start_again();
+    eventually(DEADLINE, || ensure(site.provider.renewals() == 3, || "no renewal".to_owned()));
+    eventually(DEADLINE, || {
+        ensure(backup(&site).contains("no longer accepted"), || "not audited".to_owned())
+    });
+    assert_eq!(users(&site), [Value::Null, json!("oidc:lee")]);
+}
+
+#[test]
+fn a_refresh_token_whose_successor_was_lost_ends_no_login() {
+    let clock = FakeClock::new();
+    let mut site = Site::on(clock.apply(Config::new()), "");
+    let login = site.log_in(dana());
+    site.provider.set_loses_answers(true);
+    clock.set_offset(300);
+    eventually(DEADLINE, || ensure(site.provider.renewals() == 1, || "no renewal".to_owned()));
+    site.node.kill();
+    site.provider.set_loses_answers(false);
+    site.node.start_again();
+    eventually(DEADLINE, || ensure(site.node.log().contains("no longer checked"), || site.node.log()));
+    assert_eq!(site.user(&login), "oidc:dana");
 }

@@ -180,8 +180,11 @@ async fn log_in(call: &Call<'_>, oidc: &OidcClient, pending: PendingLogin) -> Re
         return Err(Failure(StatusCode::FORBIDDEN, format!("the provider refused the login: {error}")));
     };
     let date = call.app.0.clock.date();
-    let person = oidc.gate.call(oidc.redeem(&code.0, &pending.secrets, date)).await?;
+    let (person, refresh_token) = oidc.gate.call(oidc.redeem(&code.0, &pending.secrets, date)).await?;
     let subject = call.app.log_in(&person, date, call.client_ip())?;
+    if let Some(token) = &refresh_token {
+        call.app.keep_refresh_token(&person, token, date);
+    }
     request_trace::record_user(Some(&person.account));
     if let (Some(challenge), Subject::External(identity, _)) = (pending.challenge, &subject) {
         let code = sign(call.app, &LoginCode { identity: identity.clone(), challenge }).await?;

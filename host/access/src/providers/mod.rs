@@ -11,7 +11,7 @@ mod outcome;
 pub(crate) use ldap::{LdapClient, Presence};
 pub use ldap_syntax::normalize_dn;
 pub use oidc::s256;
-pub(crate) use oidc::{AuthorizationSecrets, OidcClient};
+pub(crate) use oidc::{AuthorizationSecrets, OidcClient, RefreshToken, TokenError};
 pub(crate) use outcome::{Person, ProviderError, Steps, quote};
 
 use muster_api::access::ProviderStatus;

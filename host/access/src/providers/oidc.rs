@@ -16,6 +16,7 @@ use http::request::Builder;
 use http::{Request, Response, StatusCode};
 use muster_api::Route;
 use muster_api::access::FinishOidcLogin;
+use muster_base::secret::Secret;
 use muster_client::{Client, Tls};
 use muster_core::Millis;
 use muster_core::access::Provider;
@@ -30,12 +31,14 @@ use std::time::Duration;
 /// Time for all requests of one step of a login. A browser waits, not an SDK.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// Maximum length of a refresh token that is kept.
+const MAX_REFRESH_TOKEN_BYTES: usize = 16 << 10;
 
 type Claims = Map<String, Value>;
 
 /// The discovery document (OpenID Connect Discovery 1.0).
 #[derive(Deserialize)]
-struct ProviderMetadata {
+pub(crate) struct ProviderMetadata {
     issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
@@ -51,6 +54,44 @@ struct TokenResponse {
     access_token: Option<String>,
     error: Option<String>,
     error_description: Option<String>,
+    refresh_token: Option<String>,
+    /// In seconds. It is not standard, so it may have any type.
+    refresh_expires_in: Option<Value>,
+}
+
+/// A token with which the provider can be asked again about a person.
+pub(crate) struct RefreshToken {
+    pub(crate) value: Secret,
+    /// `None` unless the provider states it.
+    pub(crate) lifetime: Option<Millis>,
+}
+
+impl TokenResponse {
+    fn refresh_token(&self) -> Option<RefreshToken> {
+        let text =
+            self.refresh_token.as_deref().filter(|text| (1..=MAX_REFRESH_TOKEN_BYTES).contains(&text.len()));
+        // Keycloak sends 0 for a token that does not expire.
+        let seconds = self.refresh_expires_in.as_ref().and_then(Value::as_u64).filter(|seconds| *seconds > 0);
+        let lifetime = seconds.map(|seconds| Millis::from_secs(seconds.min(u32::MAX.into())));
+        Some(RefreshToken { value: Secret::new(text?), lifetime })
+    }
+}
+
+/// Why the token endpoint has issued nothing.
+pub(crate) enum TokenError {
+    /// The code or the refresh token is no longer valid (RFC 6749, section 5.2).
+    InvalidGrant(ProviderError),
+    /// It has declined the request for another reason, so the code or token is still unused.
+    Declined(ProviderError),
+    /// Its answer is lost, so it may have used the code or token.
+    Unanswered(ProviderError),
+}
+
+impl TokenError {
+    pub(crate) fn into_cause(self) -> ProviderError {
+        let (Self::InvalidGrant(cause) | Self::Declined(cause) | Self::Unanswered(cause)) = self;
+        cause
+    }
 }
 
 /// The random values that tie the provider's answers to one login.
@@ -118,16 +159,17 @@ impl OidcClient {
         Ok(format!("{endpoint}{}{query}{prompt}", if endpoint.contains('?') { '&' } else { '?' }))
     }
 
-    /// Exchanges an authorization code for the person who logged in.
+    /// Exchanges an authorization code for the person who logged in, and their refresh token if there is one.
     pub(crate) async fn redeem(
         &self,
         code: &str,
         secrets: &AuthorizationSecrets,
         date: Millis,
-    ) -> Result<Person, ProviderError> {
+    ) -> Result<(Person, Option<RefreshToken>), ProviderError> {
         let OidcSettings { issuer, client_id, name_claim, groups_claim, .. } = &self.settings;
         let metadata = self.discover().await?;
-        let tokens = self.request_tokens(&metadata, code, &secrets.verifier).await?;
+        let tokens = self.redeem_code(&metadata, code, &secrets.verifier).await?;
+        let refresh_token = tokens.refresh_token();
         let id_token =
             tokens.id_token.ok_or_else(|| Unavailable("the token endpoint returned no ID token".into()))?;
         let expected = ExpectedClaims { issuer, client_id, nonce: &secrets.nonce, now: date.0 / 1_000 };
@@ -149,7 +191,18 @@ impl OidcClient {
             }
             sources.push(info);
         }
-        person(&sources, name_claim, groups_claim)
+        Ok((person(&sources, name_claim, groups_claim)?, refresh_token))
+    }
+
+    /// Redeems a refresh token, and returns the one to use next.
+    pub(crate) async fn refresh(
+        &self,
+        metadata: &ProviderMetadata,
+        token: Secret,
+    ) -> Result<RefreshToken, TokenError> {
+        let fields = vec![("grant_type", "refresh_token"), ("refresh_token", token.reveal())];
+        let tokens = self.request_tokens(metadata, fields, &[token.reveal()]).await?;
+        Ok(tokens.refresh_token().unwrap_or(RefreshToken { value: token, lifetime: None }))
     }
 
     /// Tries what can be tried without a person, and sets the status.
@@ -166,7 +219,7 @@ impl OidcClient {
         steps.begin("client");
         // A provider authenticates the client before it refuses the made-up code.
         let AuthorizationSecrets { state: code, verifier, .. } = AuthorizationSecrets::random();
-        if let Err(error @ Unavailable(_)) = self.request_tokens(&metadata, &code, &verifier).await {
+        if let Err(error @ Unavailable(_)) = self.redeem_code(&metadata, &code, &verifier).await {
             return Err(error);
         }
         steps.pass(format!("the token endpoint does not refuse the client {}", self.settings.client_id));
@@ -175,7 +228,7 @@ impl OidcClient {
         Ok(())
     }
 
-    async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
+    pub(crate) async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
         let OidcSettings { issuer, insecure, .. } = &self.settings;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let metadata: ProviderMetadata = self.get(&url, Request::get(&url)).await?;
@@ -208,23 +261,35 @@ impl OidcClient {
         Ok(keys)
     }
 
-    async fn request_tokens(
+    async fn redeem_code(
         &self,
         metadata: &ProviderMetadata,
         code: &str,
         verifier: &str,
     ) -> Result<TokenResponse, ProviderError> {
-        let id = self.settings.client_id.as_str();
         let redirect_uri = self.url_of::<FinishOidcLogin>();
-        let secret =
-            self.settings.client_secret.as_ref().map(|secret| self.secrets.resolve_reference(secret));
-        let secret = secret.transpose().map_err(|error| Unavailable(error.to_string()))?;
-        let mut fields = vec![
+        let fields = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
             ("redirect_uri", &redirect_uri),
             ("code_verifier", verifier),
         ];
+        self.request_tokens(metadata, fields, &[code, verifier]).await.map_err(TokenError::into_cause)
+    }
+
+    /// Sends `fields` to the token endpoint. An error never quotes the `hidden` values.
+    async fn request_tokens(
+        &self,
+        metadata: &ProviderMetadata,
+        fields: Vec<(&str, &str)>,
+        hidden: &[&str],
+    ) -> Result<TokenResponse, TokenError> {
+        let id = self.settings.client_id.as_str();
+        let secret =
+            self.settings.client_secret.as_ref().map(|secret| self.secrets.resolve_reference(secret));
+        let secret =
+            secret.transpose().map_err(|error| TokenError::Declined(Unavailable(error.to_string())))?;
+        let mut fields = fields;
         let mut request =
             Request::post(&metadata.token_endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let offers = |method| {
@@ -242,26 +307,37 @@ impl OidcClient {
                 request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair.join(":"))));
             }
         }
-        let response = self.send("the token endpoint", request, form(&fields).into()).await?;
+        let response = self
+            .send("the token endpoint", request, form(&fields).into())
+            .await
+            .map_err(TokenError::Unanswered)?;
         let tokens: TokenResponse = serde_json::from_slice(response.body()).unwrap_or_default();
         // The description may repeat what was sent.
-        let sent = [code, verifier].into_iter().chain(secret.as_ref().map(|secret| secret.reveal()));
+        let sent = hidden.iter().copied().chain(secret.as_ref().map(|secret| secret.reveal()));
         let description = tokens.error_description.as_ref().map_or_else(String::new, |text| {
             let redact = |text: String, sent: &str| text.replace(sent, "…");
             format!(" ({})", quote(&sent.filter(|sent| !sent.is_empty()).fold(text.clone(), redact)))
         });
-        match (response.status(), tokens.error.as_deref()) {
-            (StatusCode::OK, None) => Ok(tokens),
+        let error = match (response.status(), tokens.error.as_deref()) {
+            (StatusCode::OK, None) => return Ok(tokens),
             (StatusCode::UNAUTHORIZED, _) | (_, Some("invalid_client" | "unauthorized_client")) => {
-                Err(Unavailable(format!(
+                Unavailable(format!(
                     "the token endpoint refuses the client{description}; check client-id and client-secret"
-                )))
+                ))
             }
             (status, Some(error)) if !status.is_server_error() => {
-                Err(Refused(format!("the provider refused the login: {}{description}", quote(&error))))
+                Refused(format!("the provider refused the login: {}{description}", quote(&error)))
             }
-            (status, _) => Err(Unavailable(format!("the token endpoint answered {status}"))),
-        }
+            (status, _) => Unavailable(format!("the token endpoint answered {status}")),
+        };
+        Err(match (response.status(), &error) {
+            (_, Refused(_)) if tokens.error.as_deref() == Some("invalid_grant") => {
+                TokenError::InvalidGrant(error)
+            }
+            (StatusCode::SERVICE_UNAVAILABLE, _) => TokenError::Declined(error),
+            (status, _) if status.is_server_error() => TokenError::Unanswered(error),
+            _ => TokenError::Declined(error),
+        })
     }
 
     async fn get<T: DeserializeOwned>(&self, what: &str, request: Builder) -> Result<T, ProviderError> {

@@ -10,6 +10,7 @@ mod permission;
 mod principal;
 mod provider;
 mod record;
+mod refresh_grants;
 mod resource_pattern;
 mod resource_ref;
 mod rule_index;
@@ -27,6 +28,7 @@ pub use provider::{Identity, MAX_GROUP_CHARS, Provider, account_by_id, is_group,
 pub use record::{
     ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, REVOCATION_PREFIX, RedactedString, Role, User,
 };
+pub use refresh_grants::{RefreshGrant, RefreshGrants};
 pub use resource_ref::ResourceRef;
 
 use std::fmt;

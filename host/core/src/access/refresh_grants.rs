@@ -1,0 +1,178 @@
+//! Decides when an OIDC provider is asked again about the people who have logged in there.
+//!
+//! Each person has one grant: the refresh token of their latest login. Only the leader redeems it, because a
+//! provider may replace the token at each use, and revoke it if an older one is used again.
+
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Time between two checks of a person. Two of them and a change of the leader fit in ten minutes.
+const CHECK_INTERVAL: Millis = Millis::from_secs(240);
+/// Time until a failed check is repeated, and the shortest time between two checks.
+const RETRY_INTERVAL: Millis = Millis::from_secs(30);
+/// A token that had expired for longer was not renewed in time, as after an outage of the provider.
+const EXPIRY_TOLERANCE: Millis = Millis::from_secs(120);
+/// Maximum number of people whose grants wait to be stored.
+const MAX_UNSAVED: usize = 10_000;
+
+/// A person's refresh token. Of those with the same `id`, the greatest is the current one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RefreshGrant {
+    /// The provider's identifier of the person.
+    pub id: String,
+    /// The date of the login.
+    pub at: Millis,
+    /// When the provider last accepted the person.
+    pub renewed: Millis,
+    /// The number of changes since then.
+    pub revision: u32,
+    /// Whether the token may have been redeemed, and the next one lost. It is stored before each use.
+    pub may_be_used: bool,
+    /// The Raft group that received the token. A restore brings back tokens that were used since.
+    pub group: Option<String>,
+    /// The person's account at the login.
+    pub account: String,
+    /// When the last of the person's logins expires.
+    pub until: Millis,
+    /// When the token expires, if the provider has said so.
+    pub expires: Option<Millis>,
+    /// The token, encrypted.
+    pub sealed: String,
+}
+
+impl RefreshGrant {
+    /// Returns whether a refusal at `date` is about the person. A provider also refuses a token that it has
+    /// replaced, or that nobody could renew before it expired.
+    pub fn is_refusal_conclusive(&self, date: Millis, group: Option<&str>) -> bool {
+        let is_unused = !self.may_be_used && self.group.as_deref() == group;
+        is_unused && self.expires.is_none_or(|expires| date <= expires + EXPIRY_TOLERANCE)
+    }
+
+    /// Returns the grant that replaces this one, with the same token.
+    #[must_use]
+    pub fn revised(&self, may_be_used: bool) -> Self {
+        Self { revision: self.revision.saturating_add(1), may_be_used, ..self.clone() }
+    }
+
+    fn due(&self) -> Millis {
+        let half_life = self.expires.map(|expires| Millis(expires.since(self.renewed).0 / 2));
+        self.renewed + half_life.unwrap_or(CHECK_INTERVAL).clamp(RETRY_INTERVAL, CHECK_INTERVAL)
+    }
+}
+
+/// The grants that a member knows.
+#[derive(Debug, Default)]
+pub struct RefreshGrants {
+    stored: BTreeSet<RefreshGrant>,
+    /// Those that this member has yet to store, by identifier.
+    unsaved: BTreeMap<String, RefreshGrant>,
+    /// When the check of a person may be repeated, by identifier.
+    postponed: BTreeMap<String, Millis>,
+}
+
+impl RefreshGrants {
+    /// Follows a stored row.
+    pub fn follow_row(&mut self, row: RefreshGrant, is_present: bool) {
+        if is_present {
+            self.stored.insert(row);
+        } else {
+            self.stored.remove(&row);
+        }
+    }
+
+    /// Adds the grant of a login or a renewal, unless a later one of the person waits to be stored.
+    pub fn add(&mut self, grant: RefreshGrant) {
+        let is_new = match self.unsaved.get(&grant.id) {
+            Some(known) => *known < grant,
+            None => self.unsaved.len() < MAX_UNSAVED,
+        };
+        if is_new {
+            self.unsaved.insert(grant.id.clone(), grant);
+        }
+    }
+
+    /// Returns the grants that wait to be stored.
+    pub fn unsaved(&self) -> Vec<RefreshGrant> {
+        self.unsaved.values().cloned().collect()
+    }
+
+    /// Records that a grant is stored.
+    pub fn mark_saved(&mut self, grant: RefreshGrant) {
+        if self.unsaved.get(&grant.id) == Some(&grant) {
+            self.unsaved.remove(&grant.id);
+        }
+        self.stored.insert(grant);
+    }
+
+    /// Returns the rows that `grant` replaces, and then those that had expired at `date`.
+    pub fn obsolete<'a>(
+        &'a self,
+        grant: &'a RefreshGrant,
+        date: Millis,
+    ) -> impl Iterator<Item = &'a RefreshGrant> {
+        let first = RefreshGrant { id: grant.id.clone(), ..RefreshGrant::default() };
+        let expired = self.stored.iter().filter(move |row| row.until <= date && row.id != grant.id);
+        self.stored.range(first..grant.clone()).chain(expired)
+    }
+
+    /// Returns whether no later grant of the same person is known.
+    pub fn is_current(&self, grant: &RefreshGrant) -> bool {
+        let mut later = self.stored.range(grant..).take(2).chain(self.unsaved.get(&grant.id));
+        !later.any(|other| other.id == grant.id && other > grant)
+    }
+
+    /// Returns the current grants that are due, and postpones them in case their check fails.
+    pub fn take_due(&mut self, date: Millis) -> Vec<RefreshGrant> {
+        self.postponed.retain(|_, until| date < *until);
+        let mut current = BTreeMap::<&str, &RefreshGrant>::new();
+        for grant in self.stored.iter().chain(self.unsaved.values()) {
+            current.entry(&grant.id).and_modify(|known| *known = grant.max(*known)).or_insert(grant);
+        }
+        let is_due = |grant: &&RefreshGrant| {
+            (grant.due()..grant.until).contains(&date) && !self.postponed.contains_key(&grant.id)
+        };
+        let due: Vec<_> = current.into_values().filter(is_due).cloned().collect();
+        self.postponed.extend(due.iter().map(|grant| (grant.id.clone(), date + RETRY_INTERVAL)));
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn grant(at: u64, renewed: u64) -> RefreshGrant {
+        let [at, renewed, until] = [at, renewed, 18_000].map(Millis::from_secs);
+        RefreshGrant { id: "dana".into(), at, renewed, until, ..RefreshGrant::default() }
+    }
+
+    #[test]
+    fn the_grant_of_the_latest_login_is_checked_until_it_ends() {
+        let mut grants = RefreshGrants::default();
+        // The leader has renewed the older one during the second login.
+        grants.follow_row(grant(0, 101), true);
+        grants.add(grant(100, 100));
+        assert_eq!(Vec::from_iter(grants.obsolete(&grant(100, 100), Millis(0))), [&grant(0, 101)]);
+        let mut is_due = |seconds| grants.take_due(Millis::from_secs(seconds)) == [grant(100, 100)];
+        assert_eq!([339, 340, 369, 370, 18_000].map(&mut is_due), [false, true, false, true, false]);
+    }
+
+    #[test]
+    fn the_refusal_of_a_token_that_may_have_been_replaced_proves_nothing() {
+        let fresh = RefreshGrant { group: Some("first".into()), ..grant(0, 0) };
+        let sent = fresh.revised(true);
+        assert!(fresh < sent && sent < sent.revised(false) && sent.revised(false) < grant(0, 240));
+        let is_conclusive = |grant: &RefreshGrant, group| grant.is_refusal_conclusive(Millis(0), Some(group));
+        assert!(is_conclusive(&fresh, "first") && is_conclusive(&sent.revised(false), "first"));
+        assert!(!is_conclusive(&sent, "first") && !is_conclusive(&fresh, "restored"));
+    }
+
+    #[test]
+    fn a_short_lived_token_is_renewed_in_time_and_proves_nothing_after_an_outage() {
+        let short = RefreshGrant { expires: Some(Millis::from_secs(120)), ..grant(0, 0) };
+        assert_eq!(short.due(), Millis::from_secs(60));
+        let is_conclusive = |seconds| short.is_refusal_conclusive(Millis::from_secs(seconds), None);
+        assert_eq!([60, 150, 600].map(is_conclusive), [true, true, false]);
+    }
+}
