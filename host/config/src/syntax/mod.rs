@@ -93,6 +93,15 @@ mod tests {
             (Yaml, "cache:\n  ttl:30\n  size:9\nb: 1", 2, "a space after"),
             (Yaml, "a: 1\n---\nserver.port:80", 3, "a space after"),
             (Yaml, "\u{feff}port :80", 1, "a space after"),
+            (Yaml, "redis:\n  password: 000415\n", 2, "leading zero"),
+            (Yaml, "job: {at: 12:30}", 1, "base 60"),
+            (Yaml, "order:\n  id: 1\n  no: 123\n", 3, "true or false"),
+            (Yaml, "db:\n  password: &Abc123\n  user: a\n", 2, "anchor"),
+            (Yaml, "password: &Abc123", 1, "anchor"),
+            (Yaml, "db: {password: &Abc123 }", 1, "anchor"),
+            (Properties, "a=1\n<<<<<<< HEAD\nb=2\n=======\nb=3\n", 2, "merge conflict"),
+            (Properties, "b=3\n>>>>>>> main\n", 2, "merge conflict"),
+            (Yaml, "offset: -0123", 1, "leading zero"),
             (Properties, "a=1\n\u{a0}b=2", 2, "no-break"),
             (Properties, "a\u{a0}= 1", 1, "no-break"),
             (Properties, "hosts=a,\\\n  b,\\ \r\n  c", 2, "does not continue"),
@@ -107,9 +116,12 @@ mod tests {
     #[test]
     fn usual_text_gets_no_warning() {
         let yaml = "addr: db:3306\nhosts:\n  - db:3306\n  -\n    kv:6379\nurl:\n  jdbc:mysql://db/a\nhome:\n  \
-                    https://a.test\nat:\n  12:30\nquoted:\n  'a:b'\ntitle: a\u{a0}b\nnote:\n  \
+                    https://a.test\nat:\n  12:75\nquoted:\n  'a:b'\ntitle: a\u{a0}b\nnote:\n  \
                     \u{6ce8}\u{ff1a}x\ntext: |\n  \u{a0}a:b\n";
         assert_eq!(check(ConfigType::Yaml, yaml), Ok(Vec::new()));
+        let typed = "a: [0, 0.5, 00.5, 089, '007', !!str 007, 0x1F, 8080:80, 127.0.0.1, 09:30, off]\ntrue: no\n\
+                     'no': 1\nb: &b\n  c: 1\nd: &d 2\n";
+        assert_eq!(check(ConfigType::Yaml, typed), Ok(Vec::new()));
         let properties = "# C:\\temp \\ \na=D:\\\\temp\nb=D\\:\\\\temp\nc=x\\\\ \nd=Plan B:\\nrun\ne=1,\\\n  2\n\
                           f=a\u{a0}b\n";
         assert_eq!(check(ConfigType::Properties, properties), Ok(Vec::new()));

@@ -58,6 +58,13 @@ const WARNINGS = {
     "冒号是全角的，因此这里是一段文本而不是键；请写成 ': '",
   "this is one text and no key; write a space after ':', or quote it":
     "这里是一段文本而不是键；请在 ':' 后加一个空格，或加上引号",
+  'a leading zero makes this an octal number; quote it to keep its digits':
+    '以 0 开头会被当作八进制数；请加上引号以保留原样',
+  'a colon makes this a number in base 60; quote it to keep the text': '含冒号会被当作六十进制数；请加上引号以保留原样',
+  'this key is read as true or false; quote it': '这个键会被读作 true 或 false；请加上引号',
+  "'&' starts an anchor, so the value is empty; quote it": "'&' 表示锚点，因此值为空；请加上引号",
+  'this is a marker of a merge conflict, and the last of both versions applies':
+    '这是合并冲突标记，两个版本中靠后的会生效',
   'the value does not continue, because a space follows the backslash': '反斜杠后有空格，因此值不会延续到下一行',
   'a backslash in a path starts an escape; write \\\\ or /': '路径中的反斜杠会被当作转义；请写成 \\\\ 或 /',
 };

@@ -125,6 +125,7 @@ impl<'a> YamlParser<'a> {
     /// Parses a node of the block collection at column `indent`.
     fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Summary<'a>> {
         let mut properties = NodeProperties::default();
+        let first = self.scanner.mark;
         loop {
             let start = self.scanner.mark;
             let height = self.tree.height();
@@ -132,6 +133,7 @@ impl<'a> YamlParser<'a> {
                 && properties.is_empty();
             let may_open = self.starts_line() || is_compact;
             if !self.continues_block(indent, after) {
+                self.warn_of_empty_anchor(first, properties);
                 let node = self.empty();
                 return Ok(self.finish(properties, node));
             }
@@ -309,11 +311,21 @@ impl<'a> YamlParser<'a> {
                 self.tree.warn(start.offset, pitfalls::in_plain_scalar(raw));
                 self.tree.push(start.offset, || Kind::Literal(text::fold(raw, None)));
                 self.last_line = start.line + raw.matches(is_break).count();
-                return self.scanner.skip_to_token().map(|()| Summary::plain(raw));
+                self.scanner.skip_to_token()?;
+                if properties.tag.is_none() {
+                    self.tree.warn(start.offset, pitfalls::in_untagged_scalar(raw, self.scanner.is_at(":")));
+                }
+                return Ok(Summary::plain(raw));
             }
             _ => return self.fail("expected a value; quote one that starts with this character"),
         };
         self.consume(0).map(|()| node)
+    }
+
+    /// `password: &Abc123` is an anchor without a value.
+    fn warn_of_empty_anchor(&mut self, start: Mark, properties: NodeProperties<'a>) {
+        let is_bare = properties.anchor.is_some() && properties.tag.is_none();
+        self.tree.warn(start.offset, is_bare.then_some(pitfalls::EMPTY_ANCHOR));
     }
 
     fn empty(&mut self) -> Summary<'a> {
@@ -393,8 +405,12 @@ impl<'a> YamlParser<'a> {
     }
 
     fn flow_node(&mut self, may_be_empty: bool) -> ParseResult<Summary<'a>> {
+        let start = self.scanner.mark;
         let properties = self.properties(false)?;
         let is_empty = matches!(self.scanner.peek(), Some(',' | ':' | ']' | '}'));
+        if is_empty {
+            self.warn_of_empty_anchor(start, properties);
+        }
         let node = match is_empty && (may_be_empty || !properties.is_empty()) {
             true => self.empty(),
             false => self.content(0, true, properties)?,
