@@ -40,6 +40,8 @@ types! {
         pub propose: Option<String>,
         /// Imports nothing if a content with a syntax error would replace one that has none.
         pub keep_valid: Option<bool>,
+        /// The `preview` of a dry run. Responds with 409 if one of its configurations has changed since.
+        pub preview: Option<String>,
     }
 
     /// Copy configurations to a namespace.
@@ -52,6 +54,9 @@ types! {
     #[derive(Default)]
     pub struct ImportReport {
         pub succ_count: usize,
+        /// In a dry run, a digest of the MD5s that the import would replace, if you may read those.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub preview: Option<String>,
         /// The id of the proposal, if one was stored.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub proposal: Option<String>,

@@ -129,6 +129,7 @@ pub(super) async fn import(arguments: ConfigImportArgs) -> Result<(), Failure> {
         create_namespace,
         propose,
         keep_valid: Some(!force),
+        preview: None,
     };
     let _progress = crate::Progress::start("Importing");
     let report = upload(&scope.server, &request, &archive).await;

@@ -92,6 +92,9 @@ fn report_response(
     let report = ImportReport {
         create_data: reported_configs(&created),
         overwrite_data: overwritten.iter().map(with_details).collect(),
+        // It would let a caller test guesses of a content that it may not read.
+        preview: (destination.options.dry_run && overwritten.iter().all(|key| call.may_read(key)))
+            .then(|| summary.preview.clone()),
         succ_count: summary.imported,
         proposal: summary.proposal.as_deref().map(Into::into),
         skip_count: Some(summary.skipped.len()),
@@ -178,7 +181,9 @@ fn target<'c>(call: &'c Call<'_>) -> Result<ImportTarget<'c>, ImportRejection> {
         call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     }
     let dry_run = common::guards(call)?.for_import()?;
-    let options = ImportOptions { policy, dry_run, propose, keeps_valid: common::keeps_valid(call)? };
+    let previewed = call.params.raw("preview").map(str::to_owned);
+    let options =
+        ImportOptions { policy, dry_run, propose, keeps_valid: common::keeps_valid(call)?, previewed };
     Ok(ImportTarget { namespace, options, author: common::author(call) })
 }
 
@@ -203,6 +208,9 @@ async fn import_items(
         Err(error @ ImportError::ApprovalRequired(_)) => {
             let refusal = ApiError::bad_request(codes::APPROVAL_REQUIRED, error.to_string());
             Err(refusal.with_reason(&ErrorReason::ImportNeedsApproval).into())
+        }
+        Err(error @ ImportError::ChangedSincePreview) => {
+            Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, error.to_string()).into())
         }
         Err(ImportError::Change(error)) => Err(error.into()),
         Err(ImportError::Publish { name, published, total, error }) => {

@@ -54,6 +54,8 @@ pub struct ImportOptions {
     pub propose: Option<Box<str>>,
     /// Whether to refuse a content with a syntax error in place of one that has none.
     pub keeps_valid: bool,
+    /// If set, nothing is imported unless this is still the [`ImportSummary::preview`].
+    pub previewed: Option<String>,
 }
 
 /// Result of an import.
@@ -65,6 +67,8 @@ pub struct ImportSummary {
     pub proposal: Option<Box<str>>,
     /// The configurations that passed validation and were to be published.
     pub planned: Vec<ConfigKey>,
+    /// A digest of their names, and of the MD5s that they had.
+    pub preview: String,
     /// The details of existing configurations that a dry run would change.
     pub details: HashMap<ConfigKey, Vec<ImportedDetail>>,
     /// Configurations that were left unchanged or not processed.
@@ -86,6 +90,9 @@ pub enum ImportError {
     /// Like [`ImportError::Invalid`], when an approval rule is among the reasons.
     #[error("{}. Nothing was imported; to propose it, send propose=NOTE (--propose)", summary(.0))]
     ApprovalRequired(Vec<String>),
+    /// A configuration was changed, created or deleted since the dry run.
+    #[error("a configuration has changed since the preview. Nothing was imported; preview it again")]
+    ChangedSincePreview,
     /// The checks or the proposal failed as a whole.
     #[error(transparent)]
     Change(#[from] PublishError),
@@ -188,13 +195,12 @@ impl ConfigService {
         &self,
         namespace: &str,
         items: Vec<ArchiveItem>,
-        ImportOptions { policy, dry_run, propose, keeps_valid }: ImportOptions,
+        ImportOptions { policy, dry_run, propose, keeps_valid, previewed }: ImportOptions,
         author: &Author,
     ) -> Result<ImportSummary, ImportError> {
         let mut outcome = ImportSummary::default();
         let mut edits = Vec::new();
-        // No content has this MD5, so a concurrently created configuration is not overwritten.
-        let cas_md5 = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
+        let mut preview = ring::digest::Context::new(&ring::digest::SHA256);
         for ArchiveItem { group, data_id, content, metadata } in items {
             let key = ConfigKey::new(namespace, &group, &data_id);
             let exists = self.index().has_formal(&key);
@@ -203,14 +209,21 @@ impl ConfigService {
             } else if exists && policy == ConflictPolicy::Abort {
                 outcome.failed.push(key);
             } else {
-                let config = self.index().get(&key).filter(|_| dry_run);
-                if let Some(current) = config.as_ref().and_then(|config| config.formal.as_ref()) {
+                let config = self.index().get(&key).filter(|_| policy == ConflictPolicy::Overwrite);
+                let current = config.as_ref().and_then(|config| config.formal.as_ref());
+                if let Some(current) = current.filter(|_| dry_run) {
                     outcome.details.insert(key.clone(), changed_details(current, &metadata));
                 }
-                edits.push(
-                    Publication { key, content, metadata, gray: None, cas_md5: cas_md5.clone() }.into(),
-                );
+                // No content has the MD5 0, so a concurrently created configuration is not overwritten.
+                let md5 = current.map_or_else(|| "0".to_owned(), |current| current.md5.to_string());
+                preview.update(format!("{key} {md5}\n").as_bytes());
+                let cas_md5 = (policy != ConflictPolicy::Overwrite || previewed.is_some()).then_some(md5);
+                edits.push(Publication { key, content, metadata, gray: None, cas_md5 }.into());
             }
+        }
+        outcome.preview = hex::encode(preview.finish());
+        if previewed.is_some_and(|previewed| previewed != outcome.preview) {
+            return Err(ImportError::ChangedSincePreview);
         }
         let total = edits.len();
         let purpose = if propose.is_some() { Purpose::Propose } else { Purpose::ApplyEach };

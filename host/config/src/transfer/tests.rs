@@ -157,3 +157,23 @@ async fn c050_archive_restores_content_type_and_metadata() {
     let found = archive::read(archive.await.unwrap().unwrap().into()).unwrap();
     assert_eq!(format!("{:?}", found.items), format!("{:?}", [original]));
 }
+
+#[tokio::test]
+async fn a_previewed_import_overwrites_no_later_change() {
+    let (_dir, configs) = test_service().await;
+    let author = Author::default();
+    let import = async |items, dry_run, previewed| {
+        let options = ImportOptions { previewed, ..options(ConflictPolicy::Overwrite, dry_run) };
+        configs.import("dev", items, options, &author).await
+    };
+    let archive = || vec![item("a", "imported"), item("b", "imported")];
+    import(vec![item("a", "first")], false, None).await.unwrap();
+    for changed in ["a", "b"] {
+        let preview = import(archive(), true, None).await.unwrap().preview;
+        import(vec![item(changed, "later")], false, None).await.unwrap();
+        let refusal = import(archive(), false, Some(preview)).await;
+        assert!(matches!(refusal, Err(ImportError::ChangedSincePreview)), "{refusal:?}");
+    }
+    let preview = import(archive(), true, None).await.unwrap().preview;
+    assert_eq!(import(archive(), false, Some(preview)).await.unwrap().imported, 2);
+}

@@ -55,7 +55,8 @@ export function ImportDialog({ onClose }: { onClose: () => void }): JSX.Element 
   async function submit(form: FormData): Promise<'keep-open' | undefined> {
     const target = { namespaceId, policy: fieldText(form, 'policy') as Target['policy'] };
     setNamespaceId(namespaceId);
-    const result = await (plan ? send(target, form, false, plan.propose) : preview(target, form)).catch((error) => {
+    const checked = { ...target, preview: plan?.report.preview };
+    const result = await (plan ? send(checked, form, false, plan.propose) : preview(target, form)).catch((error) => {
       setLast(undefined);
       throw error;
     });
