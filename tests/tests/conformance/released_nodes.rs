@@ -18,7 +18,9 @@ use tempfile::TempDir;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The node of 0.9.0.
 const SHOP: &str = "b7e20847/shop";
-/// When it recorded its second primary, in seconds since the Unix epoch.
+/// The node of 0.10.0.
+const TEAM: &str = "b0af70af/team";
+/// When the node of 0.9.0 recorded its second primary, in seconds since the Unix epoch.
 const PROMOTED_AT: u64 = 1_799_170_281;
 /// The service with a single primary.
 const DATABASE: &str = "orders-db";
@@ -90,6 +92,11 @@ fn dropped_in_plugins_of_release_0_8_0_keep_their_versions_and_their_rollback() 
 #[test]
 fn single_file_plugin_of_release_0_9_0_keeps_its_version() {
     assert_plugins_keep_their_versions(SHOP, &[("ONE", "0.1.0")]);
+}
+
+#[test]
+fn dropped_in_plugin_of_release_0_10_0_keeps_its_version() {
+    assert_plugins_keep_their_versions(TEAM, &[("TEN", "0.1.0")]);
 }
 
 /// The servers of [`DATABASE`], at the addresses in `127.0.N.0/24` that a node has stored.
@@ -192,4 +199,26 @@ fn drain_and_site_of_release_0_9_0_stay_in_effect() {
     });
     assert_eq!(listed_hosts(&node, "orders"), ["127.0.81.4:8080=true"]);
     assert_eq!(listed_hosts(&node, "payments"), ["127.0.81.9:8080=true"]);
+}
+
+#[test]
+fn checks_drain_and_saved_instance_of_release_0_10_0_stay_in_effect() {
+    let server = Servers(82).start(1, "");
+    let secrets = "[plugins.grants.HTTP]\nsecrets = ['probe-token']\n[secrets]\nprobe-token = { env = 'PROBE_TOKEN' }\n";
+    let config = Config::new().append(secrets).env("PROBE_TOKEN", "Marked-Secret-probe");
+    let node = Node::with_data(config, |data| copy_dir(&fixture_dir(TEAM).join("data"), data));
+    assert_eq!(listed_hosts(&node, "cart"), ["127.0.82.1:7080=true"]);
+    assert_eq!(listed_hosts(&node, "shop"), ["127.0.82.1:7080=true"]);
+    assert!(muster_at(&node, &["site", "list"]).1.contains("service=pay*"));
+    let (_, explanation) = muster_at(&node, &["explain", "instance", "shop", "127.0.82.1:7080"]);
+    assert!(
+        explanation.lines().any(|line| line.contains("timeout") && line.contains("3000")),
+        "{explanation}"
+    );
+    eventually(DEADLINE, || {
+        let requests = format!("{:?}", server.requests());
+        ensure(requests.contains("Bearer Marked-Secret-probe"), || requests)
+    });
+    drop(server);
+    wait_listed(&node, "cart", DEADLINE, &["127.0.82.1:7080=false"]);
 }

@@ -95,6 +95,7 @@ async fn files_of_every_release_keep_their_rows() {
         "d3d17eee",
         "3e425ce8",
         "b7e20847",
+        "b0af70af",
     ] {
         assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }
