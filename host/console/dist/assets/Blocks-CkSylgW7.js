@@ -1,1 +1,0 @@
-import{fr as e}from"./index-YCVCjo5h.js";var t=12;function n({counts:n}){let r=Object.values(n).reduce((e,t)=>e+t,0),i=Math.min(1,t/r);return e(`span`,{class:`blocks`,children:Object.entries(n).flatMap(([t,n])=>[...Array(Math.ceil(Math.max(0,n)*i)).keys()].map(n=>e(`i`,{class:t},t+n)))})}export{n as t};

@@ -1,0 +1,1 @@
+import{Mn as e,Zn as t,fr as n}from"./index-CkunwJcs.js";function r({label:r}){let[i,a]=t(`q`);return n(`label`,{class:`filter`,children:[n(e,{}),n(`input`,{type:`search`,"data-filter":!0,"aria-label":r,placeholder:r,value:i,onInput:e=>a(e.currentTarget.value)}),n(`kbd`,{children:`/`})]})}export{r as t};

@@ -1,1 +1,0 @@
-import{fr as e,rn as t}from"./index-YCVCjo5h.js";function n({label:n,choices:r,value:i,onChange:a}){return e(`fieldset`,{class:`segmented`,"aria-label":n,children:r.map(({id:n,label:r,count:o})=>e(`button`,{type:`button`,"aria-pressed":n===i,onClick:()=>a(n),children:o===void 0?r:`${r} ${t(o)}`},n))})}export{n as t};

@@ -1,0 +1,1 @@
+import{_r as e,vr as t}from"./index-CkunwJcs.js";var n=new Map;function r(r){let[i,a]=e(n.get(r));if(t(()=>void r().then(a,a),[r]),i instanceof Error)throw i;return n.set(r,i),i}export{r as t};
