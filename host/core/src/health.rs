@@ -1,13 +1,11 @@
 //! Health check parameters, their resolution from rules, and the effect of verdicts.
 
 use crate::check_binding::{BindingScope, CheckBinding, StoredBinding};
-use crate::check_timing;
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::named_check::{CheckSource, NamedCheck, SelectedCheck};
 use crate::plugin::Outcome;
-use crate::readiness::Readiness;
 use crate::scope::Scope;
 use crate::service::ServiceMetadata;
 use crate::switches::{HealthParams, Switches};
@@ -18,9 +16,6 @@ use std::sync::Arc;
 
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
-/// Default timeout of a check that hides failing instances. A health page that queries a busy database easily
-/// takes 500 ms, and hiding its instance adds to the load on the others. Source: the timeout of `--readiness`.
-pub const HIDING_CHECK_TIMEOUT: Millis = Millis(3_000);
 /// Default number of other members that confirm a failure. With five members, a majority then decides: two
 /// members that a firewall keeps from the servers hide no instance.
 pub const SECOND_OPINIONS: u32 = 4;
@@ -30,9 +25,9 @@ pub const FIRST_CHECK_DELAY: Millis = Millis(2_000);
 pub const FIRST_CHECK_SPREAD: Millis = Millis(5_000);
 
 /// The values of [`ParamOrigin::source`] for a parameter that neither a rule nor the check sets.
-const SWITCHES: &str = "switches";
-const NACOS_DEFAULT: &str = "Nacos default";
-const MUSTER_DEFAULT: &str = "Muster default";
+pub(crate) const SWITCHES: &str = "switches";
+pub(crate) const NACOS_DEFAULT: &str = "Nacos default";
+pub(crate) const MUSTER_DEFAULT: &str = "Muster default";
 
 /// Parameters that one rule sets. Unset ones are inherited from less specific rules.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -267,26 +262,6 @@ impl CheckRules {
         })
     }
 
-    /// Returns the parameters of `check` in `cluster` of `service`, and the source of each.
-    pub fn profile(
-        &self,
-        switches: &Switches,
-        service: &ServiceKey,
-        cluster: &str,
-        check: &SelectedCheck,
-    ) -> (CheckProfile, Vec<ParamOrigin>) {
-        let settings = &check.settings;
-        let (mut profile, mut origins) = self.explain(switches, service, cluster, &settings.checker.kind);
-        let has_readiness = check.readiness() == Readiness::Full;
-        let timing = has_readiness.then(|| check_timing::with_readiness_defaults(&settings.metadata));
-        check_timing::apply(timing.as_ref().unwrap_or(&settings.metadata), &mut profile, &mut origins);
-        // Failover tools are tuned to the time in which a primary's failure is noticed.
-        if check.hides_failing() && !check.has_primary_record {
-            extend_default_timeout(&mut profile, &mut origins);
-        }
-        (profile, origins)
-    }
-
     /// Returns the parameters that the rules give `cluster` of `service` with checker `kind`.
     pub fn resolve(
         &self,
@@ -343,17 +318,6 @@ impl CheckRules {
         };
         (profile, origins)
     }
-}
-
-/// Replaces a timeout that nothing sets by [`HIDING_CHECK_TIMEOUT`], or by a shorter interval that is set.
-fn extend_default_timeout(profile: &mut CheckProfile, origins: &mut [ParamOrigin]) {
-    let has_interval = origins.iter().any(|one| one.field == "maxInterval" && one.source != SWITCHES);
-    let is_default_timeout = |one: &&mut ParamOrigin| one.field == "timeout" && one.source == NACOS_DEFAULT;
-    let Some(origin) = origins.iter_mut().find(is_default_timeout) else { return };
-    let limit = if has_interval { profile.max_interval } else { HIDING_CHECK_TIMEOUT };
-    profile.timeout = limit.clamp(CHECK_TIMEOUT, HIDING_CHECK_TIMEOUT);
-    origin.value = profile.timeout.to_string();
-    origin.source = MUSTER_DEFAULT.to_owned();
 }
 
 struct ParamResolver<'a> {

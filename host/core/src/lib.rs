@@ -8,6 +8,7 @@ pub mod access;
 pub mod approval;
 pub mod audit;
 pub mod check_binding;
+pub mod check_profile;
 pub mod check_state;
 pub mod check_timing;
 pub mod cluster;
