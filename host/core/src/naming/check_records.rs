@@ -69,6 +69,10 @@ impl Naming {
     /// Returns an instance of a saved list with the details that this member derives.
     pub(super) fn as_saved(&mut self, service: &ServiceKey, mut instance: Instance) -> Arc<Instance> {
         instance.ephemeral = true;
+        // The list was saved with the effect of drains and overrides, which must be able to end.
+        let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
+        instance.enabled |= overlay.is_some_and(|overlay| overlay.effective_enabled() == Some(false))
+            || self.registry.host_drains.covering(service.namespace(), &instance.ip).is_some();
         if !instance.check.is_empty() || !instance.healthy {
             let subject = Subject { service: self.registry.view(service), instance: &instance };
             let coverage = self.checks.coverage(subject, false);

@@ -1,6 +1,7 @@
 //! Last-known instances after a restart.
 
 use super::*;
+use crate::host_drain::HostDrain;
 
 const OVERLAY: Overlay = Overlay {
     enabled: None,
@@ -231,4 +232,17 @@ fn many_last_known_instances_are_removed_in_several_steps() {
     assert_eq!(node.published.len(), 2 * MAX_STEP_ITEMS);
     node.run_to(RESTART_HOLD.0);
     assert_eq!((node.published.len(), last_known_count(&node)), (0, 0));
+}
+
+#[test]
+fn saved_instance_is_enabled_when_its_drain_ends() {
+    let mut node = node();
+    let host = HostDrain { host: IP.into(), namespace: "*".into(), since: Millis(1), user: None };
+    node.commit(&Command::DrainHost(Box::new(host.clone())));
+    let drained = Instance { enabled: false, ..at(80) };
+    node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![drained])]));
+    let is_enabled = |node: &TestNode| node.published[&web()].instances.iter().all(|one| one.enabled);
+    assert!(!is_enabled(&node));
+    node.commit(&Command::EndHostDrain { id: host.id() });
+    assert!(is_enabled(&node));
 }
