@@ -139,8 +139,10 @@ impl Authenticator for AccessControl {
         let clients = !inner.options.require_client_login;
         // The audit log and backups would show a local caller what the logins protect. The CLI has its key.
         let is_trusted = is_local && clients;
-        let administration = !inner.accounts.has_administrator() && (is_trusted || self.is_admin_open());
-        AnonymousAccess { clients, administration }
+        let is_new = !inner.accounts.has_administrator();
+        let administration = is_new && (is_trusted || self.is_admin_open());
+        // A cluster has no administrator until it has formed, and its operator must see why it has not.
+        AnonymousAccess { clients, administration, status: is_new && is_local }
     }
 
     fn is_open_by_default(&self) -> bool {
@@ -262,9 +264,8 @@ impl Authenticator for AccessControl {
     }
 
     fn anonymous_denial(&self, requirement: AccessRequirement) -> AccessDenied {
-        let is_administration = AnonymousAccess { clients: false, administration: true }
-            .satisfies(requirement)
-            && !AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
+        let is_administration = AnonymousAccess::ADMINISTRATION.satisfies(requirement)
+            && !AnonymousAccess::CLIENTS.satisfies(requirement);
         if is_administration && !self.has_administrator() {
             AccessDenied::NoAdministrator
         } else {

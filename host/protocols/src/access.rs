@@ -255,7 +255,7 @@ pub(crate) fn try_authorize(
     let limit = |principal| limit_principal(authenticator, credentials.is_forwarded, principal);
     let direct = authenticator.anonymous_access(false);
     let remote = limit_access(authenticator, credentials.is_forwarded, direct);
-    let is_client_request = AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
+    let is_client_request = AnonymousAccess::CLIENTS.satisfies(requirement);
     let local = authenticator.anonymous_access(true);
     // Evaluate `is_local` only if it affects the result.
     let use_local = !remote.satisfies(requirement) && local.satisfies(requirement) && is_local();
@@ -365,7 +365,7 @@ pub struct AllowAll;
 
 impl Authenticator for AllowAll {
     fn anonymous_access(&self, _: bool) -> AnonymousAccess {
-        AnonymousAccess { clients: true, administration: true }
+        AnonymousAccess { clients: true, ..AnonymousAccess::ADMINISTRATION }
     }
 
     fn try_authenticate(&self, _: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>> {

@@ -15,6 +15,7 @@ fn send_as_remote(node: &Node, method: &str, target: &str) -> u16 {
 }
 
 const MEMBERS: &str = "/nacos/v3/admin/core/state?x=1";
+const NODES: &str = "/nacos/v3/admin/core/cluster/node/list";
 const SWITCHES: &str = "/nacos/v3/admin/ns/ops/switches?entry=pushEnabled&value=true";
 
 #[test]
@@ -22,9 +23,8 @@ fn member_that_has_not_joined_refuses_remote_administration() {
     let cluster = Cluster::start_first_of(2);
     let config = cluster.invite(1).text("access", "clients", "login");
     let outsider = Node::with(config.text("cluster", "secret", "Marked-Secret of another cluster"));
-    let members = "/nacos/v3/admin/core/cluster/node/list";
-    assert_eq!(send_as_remote(&outsider, "GET", members), 403);
-    assert_eq!(outsider.get(members).status, 200);
+    assert_eq!(send_as_remote(&outsider, "GET", NODES), 403);
+    assert_eq!(outsider.get(NODES).status, 200);
 }
 
 #[test]
@@ -46,9 +46,10 @@ fn new_cluster_creates_its_administrator_and_logs_no_failure() {
 fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let mut cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     wait_for_leader(&cluster, 3);
-    // Remote administration of a new cluster requires a login.
-    assert_eq!(send_as_remote(cluster.node(1), "PUT", SWITCHES), 403);
-    assert_eq!(cluster.node(1).put(SWITCHES).status, 200);
+    // Without a login, a new cluster shows its state to a local caller, and takes no change.
+    assert_eq!(send_as_remote(cluster.node(1), "GET", NODES), 403);
+    assert_eq!(cluster.node(1).get(NODES).status, 200);
+    assert_eq!(cluster.node(1).put(SWITCHES).status, 403);
 
     // Any member's token bootstraps the administrator, once per cluster.
     let tokens: Vec<String> = cluster.all().map(bootstrap_token).collect();
@@ -58,7 +59,7 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
         let again = node.send(&Request::new("POST", "/nacos/v1/auth/users/admin").form(form));
         assert_eq!(again.json()["code"], 409, "{}", again.body);
     }
-    eventually(SHORT_TIMEOUT, || ensure(cluster.node(1).put(SWITCHES).status == 403, || "still open".into()));
+    eventually(SHORT_TIMEOUT, || ensure(cluster.node(1).get(NODES).status == 403, || "still open".into()));
 
     // A token from one member and a permission granted at another apply at the third.
     let admin = UserSession::admin(cluster.node(0));

@@ -69,12 +69,13 @@ fn open_by_default_new_node_allows_only_local_administration() {
 }
 
 #[test]
-fn new_node_with_logins_shows_a_local_caller_nothing_without_credentials() {
+fn new_node_with_logins_shows_a_local_caller_only_its_status() {
     let fresh = Node::with(Config::new().text("access", "clients", "login"));
     for path in [USERS, "/nacos/v3/admin/muster/audit", "/nacos/v3/admin/muster/backup"] {
         let reply = fresh.get(path);
         assert!(reply.status == 403 && reply.body.contains("no administrator yet"), "{path}: {}", reply.body);
     }
+    assert_eq!(fresh.get("/nacos/v1/core/cluster/nodes").status, 200);
 }
 
 #[test]

@@ -196,7 +196,7 @@ async fn a_data_key_does_not_end_the_encryption() {
 #[tokio::test]
 async fn a_proposal_in_plain_text_is_published_only_once_it_is_encrypted() {
     let (_dir, configs) = test_service().await;
-    let principal = Principal::anonymous(AnonymousAccess { clients: true, administration: false });
+    let principal = Principal::anonymous(AnonymousAccess::CLIENTS);
     let user = |name| Author::of(&principal, Some(name), "");
     let plain = propose(&configs, "a").await;
     use_keys(&configs, &[1], true);

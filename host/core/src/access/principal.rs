@@ -15,16 +15,23 @@ pub struct AnonymousAccess {
     pub clients: bool,
     /// Everything but services and configurations.
     pub administration: bool,
+    /// Reading the node and its members, which the other two include.
+    pub status: bool,
 }
 
 impl AnonymousAccess {
+    /// Client operations only.
+    pub const CLIENTS: Self = Self { clients: true, administration: false, status: false };
+    /// Administration only.
+    pub const ADMINISTRATION: Self = Self { clients: false, administration: true, status: false };
+
     /// Returns whether `action` is allowed anonymously on all resources of this kind.
     pub const fn allows(self, action: Action, kind: ResourceKind) -> bool {
         match kind {
             ResourceKind::Services | ResourceKind::Configs => self.clients,
             ResourceKind::Namespaces => self.clients || self.administration,
             ResourceKind::Members | ResourceKind::Node => {
-                self.administration || (self.clients && matches!(action, Action::Read))
+                self.administration || ((self.clients || self.status) && matches!(action, Action::Read))
             }
             ResourceKind::Plugins
             | ResourceKind::Users
@@ -221,7 +228,7 @@ mod tests {
 
     #[test]
     fn client_operations_are_open_unless_login_is_required() {
-        let open = Principal::anonymous(AnonymousAccess { clients: true, administration: false });
+        let open = Principal::anonymous(AnonymousAccess::CLIENTS);
         let closed = Principal::default();
         for (action, kind, is_client_operation) in [
             (Action::Write, ResourceKind::Services, true),
