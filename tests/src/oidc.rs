@@ -112,6 +112,7 @@ struct State {
     refresh_tokens: HashMap<String, Value>,
     renewals: usize,
     loses_answers: bool,
+    has_bad_gateway: bool,
 }
 
 impl State {
@@ -195,6 +196,7 @@ impl Provider {
             refresh_tokens: HashMap::new(),
             renewals: 0,
             loses_answers: false,
+            has_bad_gateway: false,
         }));
         let weak = Arc::downgrade(&state);
         std::thread::spawn(move || {
@@ -235,6 +237,11 @@ impl Provider {
     /// Revokes the refresh tokens of a person.
     pub fn remove(&self, identity: &Identity) {
         self.state().refresh_tokens.retain(|_, person| *person != identity.claims["sub"]);
+    }
+
+    /// Sets whether a proxy answers refresh requests with 502, without passing them on.
+    pub fn set_bad_gateway(&self, has_bad_gateway: bool) {
+        self.state().has_bad_gateway = has_bad_gateway;
     }
 
     /// Sets whether it redeems refresh tokens without sending the next one.
@@ -284,6 +291,9 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
     let mut state = lock(state);
     if state.is_down {
         return Ok(());
+    }
+    if state.has_bad_gateway && body.contains("refresh_token") {
+        return stream.write_all(b"HTTP/1.1 502 X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
     }
     let response = state.respond(target, header("authorization"), &body);
     if state.loses_answers && body.contains("refresh_token") {

@@ -421,6 +421,21 @@ fn a_removed_account_loses_its_logins_also_after_a_restart_and_an_outage() {
 }
 
 #[test]
+fn an_account_that_was_removed_behind_a_failing_proxy_loses_its_login() {
+    let clock = FakeClock::new();
+    let site = Site::on(clock.apply(Config::new()), "");
+    let login = site.log_in(dana());
+    site.provider.set_bad_gateway(true);
+    site.provider.remove(&dana());
+    clock.set_offset(300);
+    eventually(DEADLINE, || ensure(site.node.log().contains("answered 502"), || site.node.log()));
+    assert_eq!(site.user(&login), "oidc:dana");
+    site.provider.set_bad_gateway(false);
+    clock.set_offset(400);
+    eventually(DEADLINE, || ensure(site.user(&login).is_null(), || site.node.log()));
+}
+
+#[test]
 fn a_refresh_token_whose_successor_was_lost_ends_no_login() {
     let clock = FakeClock::new();
     let mut site = Site::on(clock.apply(Config::new()), "");

@@ -334,7 +334,8 @@ impl OidcClient {
             (_, Refused(_)) if tokens.error.as_deref() == Some("invalid_grant") => {
                 TokenError::InvalidGrant(error)
             }
-            (StatusCode::SERVICE_UNAVAILABLE, _) => TokenError::Declined(error),
+            // A proxy answers so while the provider is down. After a 504, the provider may have acted.
+            (StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE, _) => TokenError::Declined(error),
             (status, _) if status.is_server_error() => TokenError::Unanswered(error),
             _ => TokenError::Declined(error),
         })
