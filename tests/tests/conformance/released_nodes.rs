@@ -206,7 +206,12 @@ fn checks_drain_and_saved_instance_of_release_0_10_0_stay_in_effect() {
     let server = Servers(82).start(1, "");
     let secrets = "[plugins.grants.HTTP]\nsecrets = ['probe-token']\n[secrets]\nprobe-token = { env = 'PROBE_TOKEN' }\n";
     let config = Config::new().append(secrets).env("PROBE_TOKEN", "Marked-Secret-probe");
-    let node = Node::with_data(config, |data| copy_dir(&fixture_dir(TEAM).join("data"), data));
+    let node = Node::with_data(config, |data| {
+        copy_dir(&fixture_dir(TEAM).join("data"), data);
+        // Saved instances are served only if their file is less than an hour old.
+        let saved = data.join("remembered.jsonl");
+        std::fs::write(&saved, std::fs::read(&saved).unwrap()).unwrap();
+    });
     assert_eq!(listed_hosts(&node, "cart"), ["127.0.82.1:7080=true"]);
     assert_eq!(listed_hosts(&node, "shop"), ["127.0.82.1:7080=true"]);
     assert!(muster_at(&node, &["site", "list"]).1.contains("service=pay*"));
