@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 
 /// Counts the requests of a connection that were received completely and are being handled.
 /// Long polls do not count.
@@ -67,6 +68,14 @@ impl Drop for OwedResponse {
     fn drop(&mut self) {
         self.set(false);
     }
+}
+
+/// After a stall, makes the first read of an accepted socket wait for the kernel's first event.
+///
+/// tokio reads an accepted socket at once, and after a short read waits for an event. Only that event
+/// tells it of end-of-file, which [`HalfCloseSocket`] would then see after it has handed over the request.
+pub(super) fn reveal_closing(stream: TcpStream, clock: &Clock) -> io::Result<TcpStream> {
+    if clock.recent_stall().is_some() { TcpStream::from_std(stream.into_std()?) } else { Ok(stream) }
 }
 
 /// A socket that reports end-of-file late.

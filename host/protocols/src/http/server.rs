@@ -4,7 +4,7 @@ use super::admission::{AdmissionPermit, ConnectionActivity, ConnectionAdmission}
 use super::client_address::mark_as_relayed;
 use super::error::{ApiError, ErrorFormat};
 use super::frontend::HttpFrontend;
-use super::half_close::{HalfCloseSocket, OwedResponse, OwedResponses};
+use super::half_close::{HalfCloseSocket, OwedResponse, OwedResponses, reveal_closing};
 use super::reply::HttpResponse;
 use crate::request_id;
 use crate::tls::{MaybeTlsStream, ReloadableTls};
@@ -245,6 +245,11 @@ async fn connection(
     stop: CancellationToken,
 ) {
     let AcceptedConnection { stream, peer, permit } = accepted;
+    let Ok(stream) = reveal_closing(stream, &shared.0.clock)
+        .inspect_err(|error| tracing::debug!(%peer, %error, "failed to register the socket"))
+    else {
+        return;
+    };
     if let Err(error) = stream.set_nodelay(true) {
         // The peer has already disconnected, which the first read will report.
         tracing::debug!(%peer, %error, "failed to set TCP_NODELAY");
