@@ -243,6 +243,7 @@ fn saved_instance_is_enabled_when_its_drain_ends() {
     node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![drained])]));
     let is_enabled = |node: &TestNode| node.published[&web()].instances.iter().all(|one| one.enabled);
     assert!(!is_enabled(&node));
-    node.commit(&Command::EndHostDrain { id: host.id() });
+    node.propose(Command::EndHostDrain { id: host.id() });
+    node.run_to(1_000);
     assert!(is_enabled(&node));
 }
