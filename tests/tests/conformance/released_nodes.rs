@@ -205,7 +205,8 @@ fn drain_and_site_of_release_0_9_0_stay_in_effect() {
 fn checks_drain_and_saved_instance_of_release_0_10_0_stay_in_effect() {
     let server = Servers(82).start(1, "");
     let secrets = "[plugins.grants.HTTP]\nsecrets = ['probe-token']\n[secrets]\nprobe-token = { env = 'PROBE_TOKEN' }\n";
-    let config = Config::new().append(secrets).env("PROBE_TOKEN", "Marked-Secret-probe");
+    let config = Config::new().text("naming", "restart-hold", "300s");
+    let config = config.append(secrets).env("PROBE_TOKEN", "Marked-Secret-probe");
     let node = Node::with_data(config, |data| {
         copy_dir(&fixture_dir(TEAM).join("data"), data);
         // Saved instances are served only if their file is less than an hour old.
@@ -225,5 +226,10 @@ fn checks_drain_and_saved_instance_of_release_0_10_0_stay_in_effect() {
         ensure(requests.contains("Bearer Marked-Secret-probe"), || requests)
     });
     drop(server);
-    wait_listed(&node, "cart", DEADLINE, &["127.0.82.1:7080=false"]);
+    eventually(DEADLINE, || {
+        let saved = node.get("/nacos/v3/admin/ns/instance/list?serviceName=cart").data();
+        ensure(saved[0]["healthy"] == false, || saved.to_string())
+    });
+    // No passing instance replaces it.
+    assert_eq!(listed_hosts(&node, "cart"), ["127.0.82.1:7080=true"]);
 }
