@@ -75,8 +75,8 @@ fn a_drain_and_the_flag_of_an_operator_are_independent() {
     prints(&node, 0, "instance drain 127.0.0.5 --undo", remedy);
     let enabled = ["127.0.0.5:80", "127.0.0.6:80"];
     assert_eq!(listed(&node, "web"), enabled);
-    // Without a mark, the flag may be a drain of the previous release.
-    prints(&node, 1, "instance drain 127.0.0.5 --undo", "1 of 2 stay disabled without the mark of a drain");
+    // No drain is left to end.
+    prints(&node, 1, "instance drain 127.0.0.5 --undo", "1 of 2 stay disabled, because `muster instance");
 
     let ends: [&dyn Fn(); 3] = [
         &|| drop(exits(&node, 0, "instance enable web 127.0.0.5:80")),
