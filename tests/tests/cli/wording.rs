@@ -41,8 +41,16 @@ fn the_audit_log_names_the_fields_of_a_binding() {
     let entries = json(&node, "audit");
     let fields = entries[0]["altered"][0]["fields"].as_array().expect("fields");
     let names: Vec<_> = fields.iter().map(|field| &field["name"]).collect();
-    assert_eq!(names, ["bindings[0].scope.service", "bindings[0].settings.size", "bindings[0].timeout"]);
-    assert_eq!(fields[1]["after"], "(hidden)");
+    assert_eq!(
+        names,
+        [
+            "bindings[0].scope.namespace",
+            "bindings[0].scope.service",
+            "bindings[0].settings.size",
+            "bindings[0].timeout"
+        ]
+    );
+    assert_eq!(fields[2]["after"], "(hidden)");
 }
 
 #[test]
