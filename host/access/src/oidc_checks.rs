@@ -17,7 +17,6 @@ use muster_base::secret::Secret;
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
 use muster_core::access::{Dismissal, RefreshGrant};
-use muster_protocols::access::Authenticator;
 use muster_raft::RaftRole;
 use parking_lot::Mutex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -77,21 +76,8 @@ impl AccessControl {
             return;
         };
         let expires = token.lifetime.map(|lifetime| renewed + lifetime);
-        let group = self.cluster_id();
-        self.queue_grant(RefreshGrant {
-            renewed,
-            revision: 0,
-            may_be_used: false,
-            group,
-            expires,
-            sealed,
-            ..grant
-        });
-    }
-
-    fn queue_grant(&self, grant: RefreshGrant) {
-        self.0.accounts.refresh_grants.lock().add(grant);
-        self.0.accounts.grant_added.notify_one();
+        accounts.refresh_grants.lock().add(RefreshGrant { renewed, expires, sealed, ..grant });
+        accounts.grant_added.notify_one();
     }
 
     /// Checks the OIDC logins until `stop`.
@@ -135,22 +121,14 @@ impl AccessControl {
         let token = accounts.token_key().filter(|_| is_needed).and_then(|key| unseal(&key, &grant));
         let Some(token) = token else { return };
         let check = async {
-            let failed =
-                |cause: String| ProviderError::Unavailable(format!("cannot check an open login: {cause}"));
             let metadata = provider.discover().await?;
-            let sent = grant.revised(true);
-            self.store_grant(sent.clone()).await.map_err(|error| failed(error.to_string()))?;
             let date = self.0.clock.date();
             match provider.refresh(&metadata, token).await {
-                Ok(token) => self.add_grant(sent, &token, date),
-                Err(TokenError::InvalidGrant(_)) => {
-                    dismissals.lock().extend(self.follow_refusal(&grant, date))
+                Ok(token) => self.add_grant(grant, &token, date),
+                Err(TokenError::InvalidGrant(_)) => dismissals.lock().push(self.follow_refusal(grant, date)),
+                Err(TokenError::Failed(cause)) => {
+                    return Err(ProviderError::Unavailable(format!("cannot check an open login: {cause}")));
                 }
-                Err(TokenError::Declined(cause)) => {
-                    self.queue_grant(sent.revised(grant.may_be_used));
-                    return Err(failed(cause.to_string()));
-                }
-                Err(TokenError::Unanswered(cause)) => return Err(failed(cause.to_string())),
             }
             Ok(())
         };
@@ -158,27 +136,16 @@ impl AccessControl {
         let _ = provider.gate.call(Box::pin(check)).await;
     }
 
-    /// Ends the checks of a grant that the provider has refused. Returns the dismissal of its person, unless
-    /// the refusal may have another cause.
-    fn follow_refusal(&self, grant: &RefreshGrant, date: Millis) -> Option<Dismissal> {
-        let RefreshGrant { id, account, .. } = grant.clone();
-        if !grant.is_refusal_conclusive(date, self.cluster_id().as_deref()) {
-            tracing::warn!(
-                account,
-                "a refresh token was lost or has expired, so the logins are no longer checked"
-            );
-            self.queue_grant(RefreshGrant {
-                renewed: date,
-                until: date,
-                sealed: String::new(),
-                ..grant.clone()
-            });
-            return None;
-        }
+    /// Ends, on this member, the logins of a person whose refresh token the provider has refused.
+    ///
+    /// A provider also refuses a token that it has replaced in a response that was lost. That looks the same
+    /// as a removal, so it ends the logins too: a person who still has an account only has to log in again.
+    fn follow_refusal(&self, grant: RefreshGrant, date: Millis) -> Dismissal {
+        let RefreshGrant { id, account, .. } = grant;
         let dismissal =
             Dismissal { id, account, at: date, reason: "is no longer accepted by the OIDC provider" };
         self.dismiss_locally(&dismissal);
-        Some(dismissal)
+        dismissal
     }
 
     async fn keep_storing(&self, dismissals: &UnsavedDismissals) {

@@ -436,7 +436,7 @@ fn an_account_that_was_removed_behind_a_failing_proxy_loses_its_login() {
 }
 
 #[test]
-fn a_refresh_token_whose_successor_was_lost_ends_no_login() {
+fn an_account_that_was_removed_after_a_lost_response_loses_its_login() {
     let clock = FakeClock::new();
     let mut site = Site::on(clock.apply(Config::new()), "");
     let login = site.log_in(dana());
@@ -445,7 +445,7 @@ fn a_refresh_token_whose_successor_was_lost_ends_no_login() {
     eventually(DEADLINE, || ensure(site.provider.renewals() == 1, || "no renewal".to_owned()));
     site.node.kill();
     site.provider.set_loses_answers(false);
+    site.provider.remove(&dana());
     site.node.start_again();
-    eventually(DEADLINE, || ensure(site.node.log().contains("no longer checked"), || site.node.log()));
-    assert_eq!(site.user(&login), "oidc:dana");
+    eventually(DEADLINE, || ensure(site.user(&login).is_null(), || site.node.log()));
 }

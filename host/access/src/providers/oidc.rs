@@ -81,15 +81,13 @@ impl TokenResponse {
 pub(crate) enum TokenError {
     /// The code or the refresh token is no longer valid (RFC 6749, section 5.2).
     InvalidGrant(ProviderError),
-    /// It has declined the request for another reason, so the code or token is still unused.
-    Declined(ProviderError),
-    /// Its answer is lost, so it may have used the code or token.
-    Unanswered(ProviderError),
+    /// It was not reached, or has given another error.
+    Failed(ProviderError),
 }
 
 impl TokenError {
     pub(crate) fn into_cause(self) -> ProviderError {
-        let (Self::InvalidGrant(cause) | Self::Declined(cause) | Self::Unanswered(cause)) = self;
+        let (Self::InvalidGrant(cause) | Self::Failed(cause)) = self;
         cause
     }
 }
@@ -288,7 +286,7 @@ impl OidcClient {
         let secret =
             self.settings.client_secret.as_ref().map(|secret| self.secrets.resolve_reference(secret));
         let secret =
-            secret.transpose().map_err(|error| TokenError::Declined(Unavailable(error.to_string())))?;
+            secret.transpose().map_err(|error| TokenError::Failed(Unavailable(error.to_string())))?;
         let mut fields = fields;
         let mut request =
             Request::post(&metadata.token_endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -310,7 +308,7 @@ impl OidcClient {
         let response = self
             .send("the token endpoint", request, form(&fields).into())
             .await
-            .map_err(TokenError::Unanswered)?;
+            .map_err(TokenError::Failed)?;
         let tokens: TokenResponse = serde_json::from_slice(response.body()).unwrap_or_default();
         // The description may repeat what was sent.
         let sent = hidden.iter().copied().chain(secret.as_ref().map(|secret| secret.reveal()));
@@ -334,10 +332,7 @@ impl OidcClient {
             (_, Refused(_)) if tokens.error.as_deref() == Some("invalid_grant") => {
                 TokenError::InvalidGrant(error)
             }
-            // A proxy answers so while the provider is down. After a 504, the provider may have acted.
-            (StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE, _) => TokenError::Declined(error),
-            (status, _) if status.is_server_error() => TokenError::Unanswered(error),
-            _ => TokenError::Declined(error),
+            _ => TokenError::Failed(error),
         })
     }
 

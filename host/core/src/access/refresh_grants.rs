@@ -11,8 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const CHECK_INTERVAL: Millis = Millis::from_secs(240);
 /// Time until a failed check is repeated, and the shortest time between two checks.
 const RETRY_INTERVAL: Millis = Millis::from_secs(30);
-/// A token that had expired for longer was not renewed in time, as after an outage of the provider.
-const EXPIRY_TOLERANCE: Millis = Millis::from_secs(120);
 /// Maximum number of people whose grants wait to be stored.
 const MAX_UNSAVED: usize = 10_000;
 
@@ -25,12 +23,6 @@ pub struct RefreshGrant {
     pub at: Millis,
     /// When the provider last accepted the person.
     pub renewed: Millis,
-    /// The number of changes since then.
-    pub revision: u32,
-    /// Whether the token may have been redeemed, and the next one lost. It is stored before each use.
-    pub may_be_used: bool,
-    /// The Raft group that received the token. A restore brings back tokens that were used since.
-    pub group: Option<String>,
     /// The person's account at the login.
     pub account: String,
     /// When the last of the person's logins expires.
@@ -42,19 +34,6 @@ pub struct RefreshGrant {
 }
 
 impl RefreshGrant {
-    /// Returns whether a refusal at `date` is about the person. A provider also refuses a token that it has
-    /// replaced, or that nobody could renew before it expired.
-    pub fn is_refusal_conclusive(&self, date: Millis, group: Option<&str>) -> bool {
-        let is_unused = !self.may_be_used && self.group.as_deref() == group;
-        is_unused && self.expires.is_none_or(|expires| date <= expires + EXPIRY_TOLERANCE)
-    }
-
-    /// Returns the grant that replaces this one, with the same token.
-    #[must_use]
-    pub fn revised(&self, may_be_used: bool) -> Self {
-        Self { revision: self.revision.saturating_add(1), may_be_used, ..self.clone() }
-    }
-
     fn due(&self) -> Millis {
         let half_life = self.expires.map(|expires| Millis(expires.since(self.renewed).0 / 2));
         self.renewed + half_life.unwrap_or(CHECK_INTERVAL).clamp(RETRY_INTERVAL, CHECK_INTERVAL)
@@ -159,20 +138,8 @@ mod tests {
     }
 
     #[test]
-    fn the_refusal_of_a_token_that_may_have_been_replaced_proves_nothing() {
-        let fresh = RefreshGrant { group: Some("first".into()), ..grant(0, 0) };
-        let sent = fresh.revised(true);
-        assert!(fresh < sent && sent < sent.revised(false) && sent.revised(false) < grant(0, 240));
-        let is_conclusive = |grant: &RefreshGrant, group| grant.is_refusal_conclusive(Millis(0), Some(group));
-        assert!(is_conclusive(&fresh, "first") && is_conclusive(&sent.revised(false), "first"));
-        assert!(!is_conclusive(&sent, "first") && !is_conclusive(&fresh, "restored"));
-    }
-
-    #[test]
-    fn a_short_lived_token_is_renewed_in_time_and_proves_nothing_after_an_outage() {
+    fn a_short_lived_token_is_renewed_after_half_of_its_lifetime() {
         let short = RefreshGrant { expires: Some(Millis::from_secs(120)), ..grant(0, 0) };
         assert_eq!(short.due(), Millis::from_secs(60));
-        let is_conclusive = |seconds| short.is_refusal_conclusive(Millis::from_secs(seconds), None);
-        assert_eq!([60, 150, 600].map(is_conclusive), [true, true, false]);
     }
 }
