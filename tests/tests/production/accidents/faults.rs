@@ -181,12 +181,16 @@ impl Fault {
     }
 
     /// Returns the states that the manual states for members during this fault.
-    pub(super) fn outcomes(self) -> Vec<(usize, MemberState)> {
+    pub(super) fn outcomes(self, site: &Site) -> Vec<(usize, MemberState)> {
         match self {
+            // The others elect any of their own. A member that reaches a working leader stays fit.
+            Self::SingleLink(member, reached) => {
+                let reaches_leader = site.leader_known_to(reached) == reached;
+                vec![(member, if reaches_leader { MemberState::Fit } else { MemberState::Unfit })]
+            }
             Self::Outage(member) | Self::IsolatedRestart(member) => vec![(member, MemberState::Isolated)],
             Self::Partition(members) => members.map(|member| (member, MemberState::Isolated)).into(),
             Self::HungDisk(member)
-            | Self::SingleLink(member, _)
             | Self::MistypedSecret(member)
             | Self::MissedKey(member)
             | Self::RolledBack(member)

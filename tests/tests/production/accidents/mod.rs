@@ -135,7 +135,7 @@ impl Drill<'_> {
         };
         let have_outcome = || {
             let member_states = self.oracle.member_states();
-            faults.iter().flat_map(|fault| fault.outcomes()).try_for_each(|(member, member_state)| {
+            faults.iter().flat_map(|fault| fault.outcomes(self.site)).try_for_each(|(member, member_state)| {
                 ensure(member_states[member] == member_state, || {
                     format!("{} is not {member_state:?}: {member_states:?}", MEMBERS[member])
                 })

@@ -39,7 +39,7 @@ const SHOWN_VIOLATIONS: usize = 12;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemberState {
     Fit,
-    /// It is ready, and lists fewer members as up than it needs for a quorum.
+    /// It is ready, lists fewer members as up than it needs for a quorum, and reaches no working leader.
     Isolated,
     /// It says that it is not ready.
     Unfit,
@@ -165,7 +165,11 @@ impl<'a> Oracle<'a> {
         let groups = &list["data"][0]["extendInfo"]["raftMetaData"]["metaDataMap"];
         let voters = groups["naming_persistent_service_v2"]["raftGroupMember"].as_array().map(Vec::len);
         let is_in_minority = up.is_some_and(|up| 2 * up <= voters.unwrap_or(self.site.members.len()));
-        if is_in_minority { MemberState::Isolated } else { MemberState::Fit }
+        let can_write = || {
+            let status = get(&self.site.administrator, server, "/v3/admin/muster/status");
+            status.is_ok_and(|status| status["data"]["writesPossible"]["ok"] == true)
+        };
+        if is_in_minority && !can_write() { MemberState::Isolated } else { MemberState::Fit }
     }
 
     /// Samples the proxy. It may be down, but must not fail a read or a login that a member could serve.

@@ -138,8 +138,12 @@ impl Site {
     }
 
     pub(super) fn leader(&self) -> usize {
+        self.leader_known_to(0)
+    }
+
+    pub(super) fn leader_known_to(&self, observer: usize) -> usize {
         eventually(ELECTION_TIMEOUT, || {
-            let node = get(&self.administrator, &self.members[0], "/v1/core/cluster/self")?;
+            let node = get(&self.administrator, &self.members[observer], "/v1/core/cluster/self")?;
             let leader = &node["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]
                 ["leader"];
             self.all().find(|member| *leader == self.raft_address(*member)).ok_or_else(|| node.to_string())
