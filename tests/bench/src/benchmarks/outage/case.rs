@@ -34,6 +34,8 @@ pub(crate) enum Case {
     Cluster,
     /// Three members with the default intervals, timeout and thresholds
     Defaults,
+    /// Three members, and a binding with the defaults of `muster check bind`
+    Bound,
     /// The targets accept connections and never respond
     Hang,
     /// The check is a script
@@ -91,7 +93,7 @@ impl Case {
 
     /// Returns the time from the first checks until the measurement. Adaptive intervals shrink slowly.
     pub(super) fn warm_up(self) -> Duration {
-        Duration::from_secs(if self == Self::Defaults { 60 } else { 5 })
+        Duration::from_secs(if matches!(self, Self::Defaults | Self::Bound) { 60 } else { 5 })
     }
 
     /// Returns the node's settings. They set no limit, and bind the check by a rule, which a script needs.
@@ -103,8 +105,10 @@ impl Case {
         let rule = format!(
             "[health.checks.bench]\n{check}\n[[health.rule]]\nservice = '{PREFIX}-*'\ncheck = 'bench'\n"
         );
-        if self == Self::Defaults {
-            return rule;
+        match self {
+            Self::Defaults => return rule,
+            Self::Bound => return String::new(),
+            _ => {}
         }
         let intervals = ["min-interval", "max-interval", "first-spread"]
             .map(|key| format!("{key} = '{interval_ms}ms'\n"))

@@ -169,6 +169,9 @@ async fn register_and_run(mut trial: Trial<'_>, members: &[Server]) -> anyhow::R
         let _providers = Providers::start(trial.layout, &addresses).await?;
         return trial.run(members).await;
     }
+    if trial.case == Case::Bound {
+        trial.context.nodes.run_cli(&members[0], &["check", "bind", "HTTP", "--instances", "persistent"])?;
+    }
     // More writers would starve three unoptimised members on one core.
     let writers = trial.context.size(64, 2);
     Load::new(&members[0], Protocol::Http, writers, registrations(trial.layout).collect(), "ok")
